@@ -111,27 +111,93 @@ is_contained_in(const mg_branch *branch)
 	return branch->parent == mgrepl_shared->branch.id && mgrepl_shared->log_last <= branch->seqno;
 }
 
+/* A node whose data has diverged cannot join with it. */
+static void
+format_join_command(char *to, size_t cap, const mg_other_branch *branch)
+{
+	char		address[MG_ADDRESS_BYTES_MAX + NAMEDATALEN];
+	char	   *literal;
+
+	snprintf(address, sizeof(address), "gcomm://%s", branch->address);
+	literal = quote_literal_cstr(address);
+	snprintf(to, cap, "SELECT mgrepl.%s(%s)",
+			 pg_atomic_read_u64(&mgrepl_shared->apply_failed) != 0 ? "rebuild" : "join", literal);
+	pfree(literal);
+}
+
+/* The recorded address may be gone, so a higher branch that is answering is preferred. */
+static void
+raise_superseded(const mg_other_branch *by, const mg_other_branch *other)
+{
+	uint64		own = mg_node_branch(mgrepl_me.node)->id;
+	char		detail[2 * MG_REASON_BYTES_MAX];
+	char		command[MG_ADDRESS_BYTES_MAX + NAMEDATALEN];
+	MgEvidence	evidence = {
+		.detail = detail,
+		.remedy = "Run mgrepl.join() with that address on each node of this branch. Commits that "
+			"only this branch has then leave the cluster, and remain in the node's kept data. To "
+			"continue this branch instead, see \"Branches\" in the manual.",
+		.command = command
+	};
+
+	if (other != NULL && other->primary && mg_branch_outranks(other->branch.id, own))
+		by = other;
+	snprintf(detail, sizeof(detail), "its branch %s is closed, because branch %s at %s ranks higher",
+			 mg_branch_name_of(own).text, mg_branch_name_of(by->branch.id).text, by->address);
+	format_join_command(command, sizeof(command), by);
+
+	/* A restore has printed its own commands, which also bring keys and the transfer password. */
+	if (mgrepl_condition_is_raised(MG_COND_CLOSED))
+		evidence = (MgEvidence) {.detail = detail,
+		.remedy = mgrepl_condition_table[MG_COND_CLOSED].remedy};
+	(void) mgrepl_condition_raise(MG_COND_OTHER_BRANCH, evidence);
+}
+
 static void
 test_other_branch(bool is_outside, const char *reason)
 {
+	const mg_other_branch *by = mg_node_superseded_by(mgrepl_me.node);
 	const mg_other_branch *other = mg_node_other_branch(mgrepl_me.node);
-	char		command[MG_ADDRESS_BYTES_MAX + NAMEDATALEN];
-	char	   *address;
+	char		command[MG_ADDRESS_BYTES_MAX + NAMEDATALEN] = "";
 
 	/* A node that awaits the operator's consent can still be JOINED. */
-	if (other == NULL || !other->primary || !(is_outside || mg_node_awaits_consent(mgrepl_me.node)))
+	bool		is_stranded = other != NULL && other->primary &&
+		(is_outside || mg_node_awaits_consent(mgrepl_me.node));
+
+	/* During a state transfer the node serves nothing anyway, and needs no further command. */
+	if (by != NULL && mgrepl_me.ordered_at == 0)
 	{
-		(void) mgrepl_condition_clear(MG_COND_OTHER_BRANCH);
+		raise_superseded(by, other);
 		return;
 	}
-	snprintf(command, sizeof(command), "gcomm://%s", other->address);
-	address = quote_literal_cstr(command);
-	snprintf(command, sizeof(command), "SELECT mgrepl.join(%s)", address);
-	pfree(address);
-	if (!is_contained_in(&other->branch))
-		command[0] = '\0';
-	(void) mgrepl_condition_raise(MG_COND_OTHER_BRANCH,
-								  (MgEvidence) {.detail = reason,.command = command});
+	if (is_stranded && is_contained_in(&other->branch))
+		format_join_command(command, sizeof(command), other);
+	mgrepl_condition_set(MG_COND_OTHER_BRANCH, is_stranded,
+						 (MgEvidence) {.detail = reason,.command = command});
+}
+
+/* Warns a member that serves about the nodes of another branch. */
+static void
+test_two_branches(bool is_synced)
+{
+	const mg_other_branch *other = mg_node_other_branch(mgrepl_me.node);
+	char		detail[2 * MG_REASON_BYTES_MAX];
+	MgEvidence	evidence = {.detail = detail};
+
+	if (other == NULL || !is_synced || mg_node_superseded_by(mgrepl_me.node) != NULL)
+	{
+		(void) mgrepl_condition_clear(MG_COND_TWO_BRANCHES);
+		return;
+	}
+	snprintf(detail, sizeof(detail), "it is on branch %s, and the node at %s is on branch %s%s",
+			 mg_branch_name_of(mg_node_branch(mgrepl_me.node)->id).text, other->address,
+			 mg_branch_name_of(other->branch.id).text,
+			 other->primary ? ", which also accepts writes" : "");
+	if (other->primary)
+		evidence.remedy = "Stop the clients, and decide which branch to keep. Stop all nodes of "
+			"the other one. Start them one at a time, and run mgrepl.join() with the address of a "
+			"node that you keep; run mgrepl.leave() first if the node is SYNCED.";
+	(void) mgrepl_condition_raise(MG_COND_TWO_BRANCHES, evidence);
 }
 
 static void
@@ -156,6 +222,7 @@ mgrepl_provider_test_causes(MgNodeState state)
 						 state == MG_NODE_INCONSISTENT && mgrepl_kept_exists(),
 						 (MgEvidence) {.detail = mgrepl_shared->kept_by});
 	test_other_branch(is_unheard || state == MG_NODE_OPEN, reason);
+	test_two_branches(state == MG_NODE_SYNCED || state == MG_NODE_DONOR);
 	mgrepl_condition_set(MG_COND_SETTING_CHANGED, is_unheard && mgrepl_me.setting_remedy != NULL,
 						 (MgEvidence) {.detail = reason,.remedy = mgrepl_me.setting_remedy});
 	test_listener(is_unheard);

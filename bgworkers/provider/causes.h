@@ -1,6 +1,6 @@
 /*
  * bgworkers/provider/causes.h - raises the conditions that explain why a node that has started is
- * outside the primary component.
+ * outside the primary component, and those about other branches.
  */
 #ifndef MGREPL_PROVIDER_CAUSES_H
 #define MGREPL_PROVIDER_CAUSES_H

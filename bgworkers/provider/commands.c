@@ -13,6 +13,7 @@
 #include "bgworkers/provider/hold.h"
 #include "bgworkers/provider/kept.h"
 #include "bgworkers/provider/provider_int.h"
+#include "host/log/home.h"
 #include "host/os/clock.h"
 #include "host/os/statefile.h"
 #include "pg/node/order.h"
@@ -105,13 +106,14 @@ take_mark_off(void)
  * that goes on alone.
  */
 void
-mgrepl_provider_bootstrap(bool force)
+mgrepl_provider_bootstrap(bool force, bool resumes)
 {
 	mg_input	in = mgrepl_provider_input(MG_IN_BOOTSTRAP);
 	mg_node_state state = mg_node_get_state(mgrepl_me.node);
 	char		foreign[MG_REASON_BYTES_MAX];
 	bool		is_foreign = mgrepl_provider_state_is_foreign(foreign, sizeof(foreign));
 	bool		fits = !is_foreign && !mgrepl_me.put_back && mg_replica_log_fits(&mgrepl_me.replica, mgrepl_order_committed());
+	size_t		len;
 
 	if (is_foreign && !force)
 	{
@@ -124,6 +126,10 @@ mgrepl_provider_bootstrap(bool force)
 							   "If the cluster is still running, call mgrepl.join(). To restart the cluster from this data, call mgrepl.bootstrap(force => true). That discards the later writesets; the server log explains how to keep them.");
 		return;
 	}
+
+	/* A member of a closed branch needs no leave(), which would cost it its rank as a member. */
+	if (force && mg_state_is_synced(state) && mg_node_superseded_by(mgrepl_me.node) != NULL)
+		mgrepl_me.evicted = true;
 	if (state == MG_STATE_OPEN || mgrepl_me.evicted || (state == MG_STATE_NON_PRIMARY && !fits && force))
 	{
 		mgrepl_provider_node_renew();			/* does it begin a cluster? it knows by the uuid that the data has before this */
@@ -136,7 +142,11 @@ mgrepl_provider_bootstrap(bool force)
 	}
 	in.uuid = mgrepl_me.position.uuid;
 	in.up = force;
-	in.flags = mgrepl_me.has_differed;
+	in.flags = (mgrepl_me.has_differed ? MG_BOOTSTRAP_DIFFERED : 0) |
+		(resumes ? MG_BOOTSTRAP_RESUMES : 0);
+	in.total = mg_node_branch(mgrepl_me.node)->id;	/* if the file names no branch */
+	if (mg_statefile_read(MG_REPLACES_FILE, &in.total, sizeof(in.total), &len) == MG_OK)
+		in.flags |= MG_BOOTSTRAP_REPLACES;
 	mgrepl_provider_step(&in);
 	if (mgrepl_me.has_differed && mg_node_get_state(mgrepl_me.node) == MG_STATE_JOINED)
 		take_mark_off();
@@ -552,7 +562,7 @@ mgrepl_provider_take_command(void)
 
 			/* If one of these two is refused, a node that was on its way back in goes on with that. */
 		case MG_COMMAND_BOOTSTRAP:
-			mgrepl_provider_bootstrap(strcmp(c->argument, "force") == 0);
+			mgrepl_provider_bootstrap(strcmp(c->argument, "force") == 0, false);
 			break;
 		case MG_COMMAND_JOIN:
 			mgrepl_provider_forget_wish();

@@ -22,6 +22,7 @@
 #include "bgworkers/provider/reservations.h"
 #include "bgworkers/provider/volumes.h"
 #include "bgworkers/provider/voters.h"
+#include "core/address.h"
 #include "core/cert.h"
 #include "core/sole_writer.h"
 #include "host/log/home.h"
@@ -51,8 +52,11 @@
 #define SETTINGS_FILE		"settings"
 #define REACHED_BYTES		(sizeof(mg_uuid) + 8 + 4)	/* a seqno and a checksum */
 #define LOG_ROOM_BYTES		(INT64CONST(4) * SEGMENT_BYTES)	/* that others' needs leave on the log's disk */
+#define FORMER_FILE			"former_members"	/* of the branch that this one has replaced */
 
 static mg_branch data_branch;	/* as the data records it */
+static mg_other_branch data_superseded_by;	/* likewise */
+static char former_members[MG_ADDRESS_LIST_BYTES];	/* their addresses */
 
 /* --------------------------------------------------------------------- node */
 
@@ -459,18 +463,72 @@ mgrepl_provider_watch_commits(void)
 }
 
 /*
+ * Saves the addresses of the last view if the node's new branch replaces that view's.  The seeds
+ * lose them as soon as a second node joins, and the old members would then never be closed.
+ */
+static void
+note_former_members(bool replaces)
+{
+	const mg_view *view = &mgrepl_me.resume.voters;
+	char		path[MAXPGPATH];
+	size_t		len = 0;
+
+	former_members[0] = '\0';
+	for (uint32 i = 0; replaces && i < mg_view_size(view); i++)
+		if (view->members[i].role == MG_ROLE_DATA &&
+			len + strlen(view->members[i].address) + 1 < sizeof(former_members))
+			len += snprintf(former_members + len, sizeof(former_members) - len, "%s,",
+							view->members[i].address);
+	mgrepl_provider_file_path(path, sizeof(path), FORMER_FILE);
+	if (mg_statefile_write(path, former_members, len) != MG_OK)
+		ereport(LOG,
+				(errcode_for_file_access(),
+				 errmsg("mgrepl: could not write file \"%s\": %m", path)));
+}
+
+static void
+read_former_members(void)
+{
+	char		path[MAXPGPATH];
+	size_t		len;
+
+	mgrepl_provider_file_path(path, sizeof(path), FORMER_FILE);
+	if (mg_statefile_read(path, former_members, sizeof(former_members) - 1, &len) != MG_OK)
+		len = 0;
+	former_members[len] = '\0';
+}
+
+static bool
+is_superseder_recorded(const mg_other_branch *by)
+{
+	if (by == NULL)
+		return data_superseded_by.address[0] == '\0';
+	return data_superseded_by.address[0] != '\0' && data_superseded_by.branch.id == by->branch.id;
+}
+
+/*
  * The data has a new branch before the saved state has it.  A saved state of another branch is
  * ignored, so a crash between the two costs only the identity, which the node has given up anyway.
  */
 void
 mgrepl_provider_record_branch(void)
 {
-	if (mg_node_branch(mgrepl_me.node)->id == data_branch.id)
+	const mg_branch *branch = mg_node_branch(mgrepl_me.node);
+	const mg_other_branch *by = mg_node_superseded_by(mgrepl_me.node);
+	bool		is_new = branch->id != data_branch.id;
+
+	if (!is_new && is_superseder_recorded(by))
 		return;
-	data_branch = *mg_node_branch(mgrepl_me.node);
+	if (is_new)
+		note_former_members(mg_branch_outranks(branch->id, data_branch.id));
+	data_branch = *branch;
+	data_superseded_by = by != NULL ? *by : (mg_other_branch) {0};
 	StartTransactionCommand();
-	mgrepl_branch_write(&data_branch);
+	mgrepl_branch_write(branch, by);
 	CommitTransactionCommand();
+	if (is_new && access(MG_REPLACES_FILE, F_OK) == 0)
+		(void) durable_unlink(MG_REPLACES_FILE, LOG);
+	mgrepl_me.status_due = true;
 }
 
 /* Only a session's join(), rebuild() or resume() is consent to change the branch; nothing automatic is. */
@@ -488,10 +546,11 @@ mgrepl_provider_node_make(void)
 	mg_node_config config;
 
 	StartTransactionCommand();
-	data_branch = mgrepl_branch_read();
+	data_branch = mgrepl_branch_read(&data_superseded_by);
 	CommitTransactionCommand();
 	memset(&config, 0, sizeof(config));
 	config.branch = data_branch;
+	config.superseded_by = data_superseded_by;
 	config.role = MG_ROLE_DATA;
 	config.segment = (uint8_t) mgrepl_segment;
 	strlcpy(config.name, mgrepl_node_name, sizeof(config.name));
@@ -851,6 +910,7 @@ mgrepl_provider_read_seeds(void)
 	mgrepl_me.seeds[len] = '\0';
 	strlcpy(mgrepl_me.last_members, mgrepl_me.seeds, sizeof(mgrepl_me.last_members));
 	mgrepl_provider_add_setting_to_seeds();
+	read_former_members();
 }
 
 /*
@@ -867,6 +927,11 @@ mgrepl_provider_search_members(void)
 	mgrepl_provider_add_setting_to_seeds();
 	in.text = mgrepl_me.seeds;
 	mgrepl_provider_step(&in);
+
+	/* A member without a leader would wait for each of them before an election. */
+	in.text = former_members;
+	if (former_members[0] != '\0' && mg_state_is_synced(mg_node_get_state(mgrepl_me.node)))
+		mgrepl_provider_step(&in);
 }
 
 /* What was on its way will get no answer from this process any more. */

@@ -257,7 +257,7 @@ extern void mgrepl_provider_carry_out_rest(void);
 /* ---- bgworkers/provider/commands.c ---- */
 extern void mgrepl_provider_claim_origin(void);
 extern void mgrepl_provider_node_renew(void);
-extern void mgrepl_provider_bootstrap(bool force);
+extern void mgrepl_provider_bootstrap(bool force, bool resumes);
 extern void mgrepl_provider_join(const char *addresses);
 extern void mgrepl_provider_give_attempt_up(void);
 extern void mgrepl_provider_rebuild(const char *addresses);

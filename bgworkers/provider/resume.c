@@ -145,7 +145,7 @@ found(const mg_view *voters)
 		if (voters->members[m].role == MG_ROLE_DATA)
 			state.awaited.members[state.awaited.n++] = voters->members[m];
 	mgrepl_me.evicted = true;	/* the bootstrap needs a new core */
-	mgrepl_provider_bootstrap(true);
+	mgrepl_provider_bootstrap(true, true);
 	await_majority();
 }
 

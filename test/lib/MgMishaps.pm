@@ -565,7 +565,8 @@ our %all = (
 	abandoned_restore => { alone => 1, raises => ['closed'], cause => \&_close_for_restore },
 	failed_transfer => { alone => 1, raises => ['transfer_failed'], cause => \&_fail_transfer },
 	forced_bootstrap =>
-	  { alone => 1, loses => 1, raises => ['other_branch'], cause => \&_force_bootstrap },
+	  { alone => 1, loses => 1, raises => [qw(other_branch two_branches)],
+		cause => \&_force_bootstrap },
 	donation => {
 		serving => 1, raises => ['donating'],
 		cause => sub {

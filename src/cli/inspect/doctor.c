@@ -219,29 +219,20 @@ note_chains(PGconn *conn)
 	PQclear(rows);
 }
 
-/* Tells the node's own branch if it is a forced one, and reports a node on another. */
+/* Prints the node's own branch if it is a forced one.  Conditions report other branches. */
 static bool
-compare_branches(PGconn *conn, bool out)
+tell_branch(PGconn *conn)
 {
 	PGresult   *r = cli_query(conn,
 							  "SELECT max(value) FILTER (WHERE name = 'node_name'), max(value) FILTER (WHERE name = 'branch'),"
-							  " max(value) FILTER (WHERE name = 'branch_parent'), max(value) FILTER (WHERE name = 'branch_seqno'),"
-							  " max(value) FILTER (WHERE name = 'other_branch') FROM mgrepl.status", 0, NULL);
-	char		finding[CLI_TEXT_MAX];
+							  " max(value) FILTER (WHERE name = 'branch_parent'), max(value) FILTER (WHERE name = 'branch_seqno')"
+							  " FROM mgrepl.status", 0, NULL);
 
 	if (r == NULL)
 		return false;
 	if (!PQgetisnull(r, 0, 2))
 		cli_say("%s is on branch %s, which a forced bootstrap started from branch %s at seqno %s",
 				PQgetvalue(r, 0, 0), PQgetvalue(r, 0, 1), PQgetvalue(r, 0, 2), PQgetvalue(r, 0, 3));
-	if (!out && !PQgetisnull(r, 0, 4))
-	{
-		snprintf(finding, sizeof(finding), "it is on branch %s, but another node of this cluster is on branch %s",
-				 PQgetvalue(r, 0, 1), PQgetvalue(r, 0, 4));
-		tell(PQgetvalue(r, 0, 0), finding, "branches do not replicate to each other, and each one that is primary accepts writes",
-			 "Decide which branch to keep. On each node of the other one, run SELECT mgrepl.leave() if it is SYNCED, "
-			 "then SELECT mgrepl.join('gcomm://host:port') with the address of a node that you keep.");
-	}
 	PQclear(r);
 	return true;
 }
@@ -580,7 +571,7 @@ run_doctor(cli_target *target, const char *const *args)
 	if (conn == NULL)
 		return CLI_NO_SERVER;
 	has_health = cli_has_health(conn);
-	good = tell_nodes(conn, has_health, &has_conditions, &out) && compare_branches(conn, out) &&
+	good = tell_nodes(conn, has_health, &has_conditions, &out) && tell_branch(conn) &&
 		(out || take_advice(conn, has_conditions)) && (out || !has_health || visit_members(conn)) &&
 		(!cli_sees_groups(conn) || tell_sick_groups(conn)) &&
 		try_members(conn) && try_node_address(conn) && try_cluster_address(conn) &&

@@ -65,8 +65,8 @@ const cli_command cli_bootstrap_command = {
 	"Run it on the first node, before the others join. Members that restart find each other "
 	"automatically.",
 	.options = CLI_OPTIONS(
-		{"force", 0, "abandon the previous members and any data that only they hold; use it when "
-			"a majority is permanently lost",.flag = &force},
+		{"force", 0, "abandon the previous members and any data that only they hold; on a member, "
+			"this closes the old cluster; use it when a majority is permanently lost",.flag = &force},
 		{.include = cli_connection_options}),
 	.run = run_bootstrap
 };

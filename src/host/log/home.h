@@ -52,4 +52,11 @@ extern void mg_home_touch(const char *dir);
 /* While this file exists, the node is closed for a restore.  Its content is ignored. */
 #define MG_CLOSED_FILE "global/pgsql_tmp.mgrepl_closed"
 
+/*
+ * A state file with which mgreplctl marks data that it has restored in place.  The next forced
+ * bootstrap outranks the data's branch, and the one whose ID the file holds unless it is empty.
+ * Base backups omit it.
+ */
+#define MG_REPLACES_FILE "global/pgsql_tmp.mgrepl_replaces"
+
 #endif							/* MG_HOST_HOME_H */

@@ -102,6 +102,14 @@ provider_procno(void)
 	return procno;
 }
 
+/* Is this node's cluster closed for a restore, or is its branch not the running one? */
+static bool
+is_closed(void)
+{
+	return mgrepl_condition_is_raised(MG_COND_CLOSED) ||
+		mgrepl_condition_is_raised(MG_COND_OTHER_BRANCH);
+}
+
 /*
  * Gives the command back, also from an error or while the process ends.  The
  * stage can only be ASKED or ANSWERED here: filling cannot fail.
@@ -194,7 +202,7 @@ command_try(MgCommandKind kind, const char *argument, int elevel)
 				 errdetail("The old data is kept in the directory pgsql_tmp.mgrepl_kept.*, because the cluster does not have the contents of these databases: %s.",
 						   mgrepl_shared->transfer.local_databases) : 0,
 				 errhint("%s", hint)));
-	else if (hint[0] && !(kind == MG_COMMAND_LEAVE && mgrepl_condition_is_raised(MG_COND_CLOSED)))
+	else if (hint[0] && !(kind == MG_COMMAND_LEAVE && is_closed()))
 		ereport(WARNING, (errmsg("%s", hint)));	/* what it has cost a cluster that goes on */
 	return ok;
 }
@@ -250,6 +258,35 @@ refuse_old_prepared(void)
 	SPI_finish();
 }
 
+static mg_branch
+current_branch(void)
+{
+	mg_branch	branch;
+
+	LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
+	branch = mgrepl_shared->branch;
+	LWLockRelease(mgrepl_shared->status_lock);
+	return branch;
+}
+
+/* Tells the caller of a forced bootstrap which side closes when the old cluster is reachable. */
+static void
+report_rank(const mg_branch *branch)
+{
+	mg_branch_name name = mg_branch_name_of(branch->id);
+
+	if (mg_branch_outranks(branch->id, branch->parent))
+		ereport(NOTICE,
+				(errmsg("the new branch %s closes the old cluster", name.text),
+				 errdetail("Former members refuse clients once they are in contact with this "
+						   "branch. They keep their data.")));
+	else
+		ereport(NOTICE,
+				(errmsg("the new branch %s ranks below the old cluster", name.text),
+				 errdetail("If that cluster runs and comes into contact with this branch, this "
+						   "branch refuses clients from then on.")));
+}
+
 /*
  * A table can be without its trigger if it was made while the extension was.  To make
  * triggers here would be wrong: the cluster begins before this transaction ends, and
@@ -259,6 +296,7 @@ Datum
 mgrepl_bootstrap(PG_FUNCTION_ARGS)
 {
 	bool		force = !PG_ARGISNULL(0) && PG_GETARG_BOOL(0);
+	mg_branch	branch;
 
 	command_prepare("mgrepl.bootstrap()");
 	if (!mgrepl_clustered())
@@ -271,6 +309,9 @@ mgrepl_bootstrap(PG_FUNCTION_ARGS)
 	}
 	mgrepl_adopt_require_capture();
 	command_run(MG_COMMAND_BOOTSTRAP, force ? "force" : "");
+	branch = current_branch();
+	if (force && branch.id != 0)
+		report_rank(&branch);
 	return gtid_datum(fcinfo);
 }
 
@@ -374,6 +415,36 @@ call_with_secret(PGFunction function, FunctionCallInfo fcinfo)
 	return result;
 }
 
+/* A member that has diverged is leaving already, and needs no turn. */
+static bool
+is_active_member(void)
+{
+	MgNodeState state = mgrepl_node_state();
+
+	return (state == MG_NODE_SYNCED || state == MG_NODE_DONOR) &&
+		pg_atomic_read_u64(&mgrepl_shared->apply_failed) == 0;
+}
+
+/*
+ * Takes a closed node out of its former cluster, which needs neither a majority nor a donor any
+ * more.  An attempt fails if the other members leave at the same time, and no leader remains.  The
+ * next one then leaves without their consent.
+ */
+static void
+leave_closed_cluster(void)
+{
+	for (int attempt = 1; attempt <= LEAVE_ATTEMPTS; attempt++)
+	{
+		MgNodeState state = mgrepl_node_state();
+
+		if (pg_atomic_read_u64(&mgrepl_shared->apply_failed) != 0 ||
+			!(is_active_member() || state == MG_NODE_JOINED || state == MG_NODE_NON_PRIMARY))
+			return;
+		if (command_try(MG_COMMAND_LEAVE, "closed", attempt < LEAVE_ATTEMPTS ? DEBUG1 : ERROR))
+			return;
+	}
+}
+
 /* Where the data does not belong to a cluster it is replaced: nothing to capture. */
 static Datum
 join(PG_FUNCTION_ARGS)
@@ -387,6 +458,10 @@ join(PG_FUNCTION_ARGS)
 	if (mgrepl_clustered())
 		mgrepl_adopt_require_capture();
 	mgrepl_guc_check_hosts(list);
+
+	/* A member of a superseded branch would otherwise stay with that branch's primary component. */
+	if (!PG_ARGISNULL(0) && mgrepl_condition_is_raised(MG_COND_OTHER_BRANCH))
+		leave_closed_cluster();
 	command_run(MG_COMMAND_JOIN, list);
 	if (!mgrepl_node_takes_work())
 		PG_RETURN_NULL();		/* a copy is on its way: the position is that of the data which it replaces */
@@ -397,16 +472,6 @@ Datum
 mgrepl_join(PG_FUNCTION_ARGS)
 {
 	return call_with_secret(join, fcinfo);
-}
-
-/* A member that has diverged is leaving already, and needs no turn. */
-static bool
-is_active_member(void)
-{
-	MgNodeState state = mgrepl_node_state();
-
-	return (state == MG_NODE_SYNCED || state == MG_NODE_DONOR) &&
-		pg_atomic_read_u64(&mgrepl_shared->apply_failed) == 0;
 }
 
 static void
@@ -454,26 +519,6 @@ require_donor(const char *list, bool takes_turn)
 }
 
 /*
- * Takes a closed node out of its former cluster, which needs neither a majority nor a donor any
- * more.  An attempt fails if the other members leave at the same time, and no leader remains.  The
- * next one then leaves without their consent.
- */
-static void
-leave_closed_cluster(void)
-{
-	for (int attempt = 1; attempt <= LEAVE_ATTEMPTS; attempt++)
-	{
-		MgNodeState state = mgrepl_node_state();
-
-		if (pg_atomic_read_u64(&mgrepl_shared->apply_failed) != 0 ||
-			!(is_active_member() || state == MG_NODE_JOINED || state == MG_NODE_NON_PRIMARY))
-			return;
-		if (command_try(MG_COMMAND_LEAVE, "closed", attempt < LEAVE_ATTEMPTS ? DEBUG1 : ERROR))
-			return;
-	}
-}
-
-/*
  * A member first leaves in its turn.  Its vote stays, and passes to the rebuilt node.  One that has
  * not caught up serves no clients and takes no turn, but it too leaves only if a majority remains.
  */
@@ -486,7 +531,7 @@ rebuild(PG_FUNCTION_ARGS)
 	bool		is_member;
 
 	command_prepare("mgrepl.rebuild()");
-	if (mgrepl_condition_is_raised(MG_COND_CLOSED) && !PG_ARGISNULL(0) && address[0] != '\0')
+	if (is_closed() && !PG_ARGISNULL(0) && address[0] != '\0')
 	{
 		require_replacing_method();
 		command_run(MG_COMMAND_REBUILD, where_to(address, leave_closed_cluster));

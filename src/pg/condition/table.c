@@ -226,11 +226,13 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 	[MG_COND_OTHER_BRANCH] = {
 		.code = "other_branch",
 		.forbids = MG_SERVE_EVERYTHING,
+		.spares_process = mgrepl_test_is_system_worker,
 		.is_cause = true,
 		.finding = "it is not on the running branch of the cluster",
+		.health_text = "it is not on the running branch",
 		.consequence = "a forced bootstrap has started a new branch, and no node changes its "
 			"branch without consent",
-		.clears = "when the node joins either branch",
+		.clears = "when the node joins a branch that is not closed",
 		.remedy = "If the running branch is the one to keep, run mgrepl.join() with its address "
 			"on this node, which gives up the commits that only its own branch has. Otherwise stop "
 			"the running branch, and start the members of this one.",
@@ -568,6 +570,13 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.remedy = "Compare the rows with mgreplctl check, and decide which node is right. On each "
 			"other node, set mgrepl.sst_donor to its name and run mgreplctl rebuild. Then run "
 			"SELECT mgrepl.verify().",
+	},
+	[MG_COND_TWO_BRANCHES] = {
+		.code = "two_branches",
+		.finding = "it is in contact with another branch of the cluster",
+		.consequence = "branches do not replicate to each other",
+		.clears = "when the nodes of the other branch have joined or stopped",
+		.remedy = "Run mgreplctl doctor on that node, which prints the command that joins it.",
 	},
 	[MG_COND_LAGGING] = {
 		.code = "lagging",

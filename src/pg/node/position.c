@@ -257,7 +257,7 @@ mgrepl_position_forget(void)
 	Named		named = read_names();
 
 	mgrepl_position_set_data_format(UNNAMED_FORMAT);
-	mgrepl_branch_write(&(mg_branch) {0});
+	mgrepl_branch_write(&(mg_branch) {0}, NULL);
 	replorigin_drop_by_name(DIFFERS_ORIGIN, true, false);
 	replorigin_drop_by_name(MGREPL_GUARDED_ORIGIN, true, false);
 	if (OidIsValid(named.database))

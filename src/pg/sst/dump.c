@@ -474,7 +474,7 @@ mgrepl_adopt_position(PG_FUNCTION_ARGS)
 				 errmsg("\"%s\" is not a valid position", position),
 				 errhint("Specify the uuid:seqno value that mgrepl.export_snapshot() returned on the donor.")));
 	mgrepl_position_create(&gtid.uuid);
-	mgrepl_branch_write(&mgrepl_shared->transfer.branch);
+	mgrepl_branch_write(&mgrepl_shared->transfer.branch, NULL);
 	mgrepl_position_enter(gtid.seqno);
 	adopts = true;
 	PG_RETURN_VOID();

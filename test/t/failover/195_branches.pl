@@ -68,18 +68,6 @@ is($c->status($beside, 'branch_seqno') + 1, $c->status($beside, 'view_id'), 'and
 $c->sql($beside, 'INSERT INTO t VALUES (100)');
 $c->sql(1, 'INSERT INTO t VALUES (2)');
 
-looks_at($beside, 1);
-$c->node($beside)->restart;
-$c->wait_synced($beside);
-is($c->status($beside, 'branch'), $branch, 'a restart does not pull it back to its parent');
-wait_status(1, 'other_branch', qr/primary/);
-wait_status($beside, 'other_branch', qr/primary/);
-like(doctor(1), qr/on branch initial, but another node .* is on branch $branch at /,
-	'doctor notices the second cluster');
-like(doctor($beside), qr/on branch $branch, but another node .* is on branch initial at /,
-	'from both sides');
-is($c->status(1, 'cluster_size'), 3, 'the first cluster is undisturbed');
-
 # ---- the branch travels with the data ----
 my $loaded = $c->add_lone(conf => "mgrepl.sst_method = 'dump'\n"
 	  . "mgrepl.sst_conninfo = 'port=" . $c->node($beside)->port . "'\n");
@@ -105,6 +93,22 @@ unlike(doctor($copy), qr/force => true/, 'doctor suggests no further bootstrap')
 $c->join_node($copy, 1);
 is(rows($copy) . ' ' . $c->status($copy, 'branch'), '1 2 initial', 'join() moves it');
 is(kept($copy), 1, 'and its commits beyond the branch point are kept');
+
+# ---- the copy meets the cluster ----
+looks_at($beside, 1);
+$c->node($beside)->restart;
+$c->wait_synced($beside);
+is($c->status($beside, 'branch'), $branch, 'a restart does not pull it back to its parent');
+wait_status(1, 'conditions', qr/two_branches/);
+wait_status($beside, 'conditions', qr/other_branch/);
+like(doctor(1), qr/on branch initial, and the node at \S+ is on branch $branch/,
+	'doctor notices the second cluster');
+like(doctor($beside), qr/branch $branch is closed, because branch initial at \S+ ranks higher/,
+	'from both sides');
+is($c->status(1, 'cluster_size'), 4, 'the first cluster is undisturbed');
+ok($c->try(1, 'DELETE FROM t WHERE id = 100')->{ok}, '... and accepts writes');
+$c->refuses($beside, 'INSERT INTO t VALUES (101)', '57P03', qr/not on the running branch/,
+	'the copy does not');
 $c->node($beside)->stop;
 
 # ---- a majority is given up, and returns ----
