@@ -3,7 +3,7 @@
  *
  * The server is started twice.  It first recovers in isolation, so that a failed attempt leaves no
  * trace in the archive or the cluster.  It then starts with the node's configuration, and becomes
- * the only member of a new branch.
+ * the only member of a new branch, which outranks that of the old cluster.
  */
 #include "cli/restore/in_place.h"
 
@@ -26,6 +26,8 @@
 #include "cli/supervisor.h"
 #include "core/address.h"
 #include "core/text.h"
+#include "host/log/home.h"
+#include "host/os/statefile.h"
 
 typedef struct attempt
 {
@@ -229,6 +231,8 @@ close_local_node(attempt *a)
 		!cli_value(a->own, "SELECT 't' WHERE pg_catalog.to_regproc('mgrepl.close_for_restore')"
 				   " IS NOT NULL AND mgrepl.gtid() IS NOT NULL", NULL, value, sizeof(value)))
 		return !cli_interrupted;
+	if (!cli_members_note_branch(a->own, &a->members))
+		return false;
 	good = cli_value(a->own, "SELECT mgrepl.close_for_restore($1)", a->members.cluster, value,
 					 sizeof(value));
 	a->was_open = value[0] == 't';
@@ -407,6 +411,19 @@ print_remarks(const attempt *a, PGconn *conn)
 	PQclear(rows);
 }
 
+/* Without this file, the bootstrap would take the restored data for a copy. */
+static bool
+mark_as_replacement(const attempt *a)
+{
+	char		path[CLI_PATH_MAX];
+
+	if (mg_statefile_write(cli_server_path(a->server, MG_REPLACES_FILE, path), &a->members.branch,
+						   a->members.has_branch ? sizeof(a->members.branch) : 0) == MG_OK)
+		return true;
+	cli_error("could not write file \"%s\": %s", path, strerror(errno));
+	return false;
+}
+
 /* The restored role has the password of the recovery target's time, which no file may have. */
 static bool
 form_cluster(attempt *a)
@@ -415,7 +432,8 @@ form_cluster(attempt *a)
 	const char *address = cli_local_node_address(a->plan, &a->local, buffer);
 	PGconn	   *conn = cli_server_start(a->server) && cli_server_wait_ready(a->server, true) ?
 		cli_recovery_connect(a->plan) : NULL;
-	bool		is_formed = conn != NULL && cli_recovery_bootstrap(a->plan, conn, address);
+	bool		is_formed = conn != NULL && mark_as_replacement(a) &&
+		cli_recovery_bootstrap(a->plan, conn, address);
 	bool		good = is_formed &&
 		(!a->has_password || cli_access_set_password(a->server, conn, &a->login));
 

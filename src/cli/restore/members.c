@@ -9,6 +9,7 @@
 
 #include "cli/access.h"
 #include "core/address.h"
+#include "core/branch.h"
 #include "host/log/home.h"
 #include "host/os/statefile.h"
 #include "sst/data_files.h"
@@ -148,6 +149,24 @@ add_known_members(PGconn *conn, cli_old_members *members)
 	return rows != NULL;
 }
 
+bool
+cli_members_note_branch(PGconn *conn, cli_old_members *members)
+{
+	mg_branch_name name = {""};
+	uint64_t	id;
+
+	if (!cli_value(conn, "SELECT coalesce(max(value), '') FROM mgrepl.status WHERE name = 'branch'",
+				   NULL, name.text, sizeof(name.text)))
+		return false;
+	id = strtoull(name.text, NULL, 16);	/* 0 for "initial" */
+	if (name.text[0] != '\0' && (!members->has_branch || mg_branch_outranks(id, members->branch)))
+	{
+		members->has_branch = true;
+		members->branch = id;
+	}
+	return true;
+}
+
 /* Sets `*conn` if the member is to be closed. */
 static bool
 examine(const cli_restore *p, cli_old_members *members, cli_old_member *member, PGconn **conn)
@@ -173,7 +192,7 @@ examine(const cli_restore *p, cli_old_members *members, cli_old_member *member, 
 					   NULL, cluster, sizeof(cluster)))
 	{
 		if (strcmp(cluster, members->cluster) == 0)
-			return add_known_members(*conn, members);
+			return add_known_members(*conn, members) && cli_members_note_branch(*conn, members);
 		member->is_foreign = cluster[0] != '\0';
 		cli_say("the server at %s has no data of this cluster", member->sql_address);
 		PQfinish(*conn);

@@ -26,6 +26,8 @@ typedef struct cli_old_members
 	char		cluster[MG_UUID_TEXT_BYTES];	/* "": the backup does not record it */
 	const cli_saved *config;	/* with the login of state transfers */
 	const char *local_name;		/* NULL: this machine has no member */
+	bool		has_branch;
+	uint64_t	branch;			/* the highest one that a member has reported */
 	int			n;
 	cli_old_member list[2 * MG_MEMBERS_MAX];
 } cli_old_members;
@@ -35,6 +37,9 @@ typedef struct cli_old_members
  * `local_name`.  Fails if the local node belongs to another cluster than the backup.
  */
 extern bool cli_members_find(const cli_restore *p, cli_old_members *members);
+
+/* Asks a node for its branch, which the restored cluster is to outrank. */
+extern bool cli_members_note_branch(PGconn *conn, cli_old_members *members);
 
 /*
  * Closes each member that responds, and adds the members that it knows.  Fails if one responds but

@@ -139,7 +139,10 @@ form_cluster(const cli_restore *p)
 	bool		good;
 
 	snprintf(address, sizeof(address), MG_GCOMM_SCHEME "%s", cli_setup_address(&p->node));
-	good = conn != NULL && cli_recovery_bootstrap(p, conn, address) && replace_credentials(p, conn);
+
+	/* The notice about the branch's rank does not apply to a cluster with its own name. */
+	good = conn != NULL && cli_execute(conn, "SET client_min_messages = warning") &&
+		cli_recovery_bootstrap(p, conn, address) && replace_credentials(p, conn);
 	if (good)
 		cli_say("The server is running on port %s, as a separate cluster that accepts writes. It "
 				"does not archive, and runs no pg_cron job. Its subscriptions and foreign "

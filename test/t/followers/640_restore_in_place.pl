@@ -111,6 +111,10 @@ is(sql('a', $rows, 'SHOW work_mem', 'SHOW archive_mode', $identifier), "1 2\n5MB
 like(sql('a', 'SELECT pg_tablespace_location(max(oid)) FROM pg_tablespace'), qr{^\Q$dir\E/space[.]mgrepl_},
 	'its tablespace is beside the old one');
 like((try_sql($_, 'INSERT INTO t VALUES (8)'))[1], qr/closed/, "node $_ accepts no commit") for qw(b c);
+my $advice = q{SELECT detail ~ 'ranks higher' AND command IS NULL FROM mgrepl.conditions
+	WHERE condition = 'other_branch' AND node = 'b'};
+ok(MgCluster::wait_for('the old branch to be superseded', sub { sql('b', $advice) eq 't' }),
+	'the restored cluster outranks the old one, which names no second way to join it');
 
 stop('a', 'fast');
 start('a');

@@ -25,6 +25,7 @@ my $rows = q{SELECT string_agg(id::text, ' ' ORDER BY id) FROM t};
 my @restore = (qw(mgreplctl restore --in-place --mark=good), '--pgdata=' . data('a'),
 	"--backup=$dir/backup", "--archive=$dir/archive");
 my $printed;
+my $generation = 0x8000;    # of the initial branch
 
 sub serves { my ($name) = @_; return MgCluster::wait_for("node $name", sub { (try_sql($name, $rows))[0] }); }
 
@@ -59,6 +60,10 @@ sub after_failure
 sub after_success
 {
 	($printed) = @_;
+	my $before = $generation;
+
+	$generation = hex sql('a', q{SELECT left(value, 4) FROM mgrepl.status WHERE name = 'branch'});
+	cmp_ok($generation, '>', $before, 'each restore of the same backup takes a later generation');
 	is(sql('a', $rows, 'SHOW archive_mode'), "1\non", 'the node serves the restored data, and archives');
 	ok(scalar(() = glob data('a') . '/pgsql_tmp.mgrepl_kept.*/global/pg_control'), 'the old data is kept');
 	like($printed, qr/ join \S+ --replace$/m, 'the command for the other node is printed');
