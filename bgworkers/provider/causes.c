@@ -142,7 +142,8 @@ raise_superseded(const mg_other_branch *by, const mg_other_branch *other)
 
 	if (other != NULL && other->primary && mg_branch_outranks(other->branch.id, own))
 		by = other;
-	snprintf(detail, sizeof(detail), "its branch %s is closed, because branch %s at %s ranks higher",
+	snprintf(detail, sizeof(detail),
+			 "its branch %s is closed, because branch %s at %s ranks higher",
 			 mg_branch_name_of(own).text, mg_branch_name_of(by->branch.id).text, by->address);
 	format_join_command(command, sizeof(command), by);
 

@@ -313,7 +313,8 @@ static void
 supersede(mg_node *node, const notice *n)
 {
 	mg_other_branch *by = &node->branches.superseded_by;
-	uint64_t	highest = mg_node_superseded_by(node) != NULL ? by->branch.id : node->branches.own.id;
+	uint64_t	highest = mg_node_superseded_by(node) != NULL ? by->branch.id :
+		node->branches.own.id;
 
 	/* A node that only asks for admission must not save its state, which then has no view. */
 	if ((node->self == 0 && node->state != MG_STATE_JOINER) || mg_is_arbitrator(node) ||

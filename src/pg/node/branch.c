@@ -72,8 +72,9 @@ mgrepl_branch_read(mg_other_branch *superseded_by)
 	while ((tuple = systable_getnext(scan)) != NULL)
 	{
 		bool		isnull;
-		char	   *name = TextDatumGetCString(heap_getattr(tuple, Anum_pg_replication_origin_roname,
-															RelationGetDescr(rel), &isnull));
+		Datum		value = heap_getattr(tuple, Anum_pg_replication_origin_roname,
+										 RelationGetDescr(rel), &isnull);
+		char	   *name = TextDatumGetCString(value);
 		const char *rest;
 		mg_branch	branch;
 

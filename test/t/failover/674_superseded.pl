@@ -16,7 +16,8 @@ my $force = 'SELECT mgrepl.bootstrap(force => true)';
 
 sub rows
 {
-	return $c->sql($_[0],
+	my ($i) = @_;
+	return $c->sql($i,
 		q{SET mgrepl.dirty_reads = on; SELECT string_agg(id::text, ' ' ORDER BY id) FROM t});
 }
 
