@@ -22,6 +22,7 @@
 #include "host/os/statefile.h"
 #include "pg/conflict/conflict_log.h"
 #include "pg/conflict/trials.h"
+#include "pg/identity/log_volume.h"
 #include "pg/node/counters.h"
 #include "pg/node/order.h"
 #include "pg/node/position.h"
@@ -444,10 +445,13 @@ mgrepl_provider_on_effect(void *arg, const mg_effect *e, const char *text, const
 		case MG_FX_READ_LOG:
 			break;
 		case MG_FX_APPEND:
+			mgrepl_log_volume_claim();
 			if (e->offset == 0)
 				mgrepl_recent_writes_append(e->seqno, text, e->len);
 			break;
 		case MG_FX_SAVE:
+			if (mg_node_self(mgrepl_me.node) != 0)
+				mgrepl_log_volume_claim();
 			mgrepl_provider_record_branch();
 			if (mg_node_identity_loss(mgrepl_me.node) != NULL)
 				mgrepl_identity_record_loss(mg_node_identity_loss(mgrepl_me.node));
@@ -510,6 +514,7 @@ mgrepl_provider_on_effect(void *arg, const mg_effect *e, const char *text, const
 			mgrepl_me.rejoin_at = mgrepl_me.now;
 			break;
 		case MG_FX_SNAPSHOT:
+			mgrepl_log_volume_claim();
 			mgrepl_me.evicted = true;
 			mgrepl_provider_order_snapshot(e->ok, text, hint);
 			break;

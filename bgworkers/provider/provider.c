@@ -68,6 +68,7 @@
 #include "host/os/statefile.h"
 #include "host/os/syscalls.h"
 #include "pg/config/follow.h"
+#include "pg/identity/log_volume.h"
 #include "pg/node/counters.h"
 #include "pg/node/database_map.h"
 #include "pg/node/donor.h"
@@ -155,6 +156,26 @@ require_system_calls(void)
 							 MG_SYSCALLS_HINT " With mgrepl.transport = 'plain', they are not needed.");
 }
 
+/* Opens the log.  If its volume was not ready, the next process checks the files that appear. */
+static mg_status
+open_log(const mg_log_config *config, char reason[MG_REASON_BYTES_MAX])
+{
+	MgEvidence	evidence;
+	mg_status	status;
+
+	if (!mgrepl_log_volume_is_ready(&evidence))
+	{
+		do
+			mgrepl_provider_wait(MG_COND_LOG_UNUSABLE, "", evidence.detail, evidence.remedy);
+		while (!mgrepl_log_volume_is_ready(&evidence));
+		proc_exit(1);
+	}
+	status = mg_log_open(config, &mgrepl_me.log, reason);
+	if (status == MG_OK)
+		mgrepl_log_volume_note_open();
+	return status;
+}
+
 static void
 open_host(void)
 {
@@ -181,11 +202,12 @@ open_host(void)
 	struct dirent *de;
 	mg_status	status;
 
-	while ((status = mg_log_open(&log_config, &mgrepl_me.log, reason)) != MG_OK && status != MG_E_VERSION)
+	while ((status = open_log(&log_config, reason)) != MG_OK && status != MG_E_VERSION)
 		mgrepl_provider_wait_for_remedy(MG_COND_LOG_UNUSABLE, "could not open the writeset log: ", reason,
 										"Check mgrepl.gcache_dir and its disk. "
 										"The directory must belong to this node alone. "
-										"If the log is unusable, remove all its files; the node then fetches the missing data from the members.");
+										"If the log is unusable, move its files away while the other members serve. "
+										"Otherwise it can have the only copy of a commit.");
 	if (status == MG_E_VERSION)
 		mgrepl_format_halt(reason);
 	mgrepl_provider_exit_if_halted();
@@ -747,6 +769,7 @@ mgrepl_provider_main(Datum arg)
 			mgrepl_provider_watch_commits();
 			mgrepl_provider_release_log();
 			mgrepl_provider_note_reached(false);
+			mgrepl_log_volume_watch();
 			touch_home();
 			if (mgrepl_me.seeds_due)
 				mgrepl_provider_write_seeds();

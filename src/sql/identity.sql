@@ -9,6 +9,22 @@ GRANT EXECUTE ON FUNCTION mgrepl.resume() TO mgrepl_admin;
 COMMENT ON FUNCTION mgrepl.resume() IS
 'restarts a cluster whose voters were moved or restored, from the most advanced one; all of them must run';
 
+CREATE FUNCTION mgrepl.resume(accept_loss boolean) RETURNS text
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_resume';
+REVOKE ALL ON FUNCTION mgrepl.resume(boolean) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION mgrepl.resume(boolean) TO mgrepl_admin;
+COMMENT ON FUNCTION mgrepl.resume(boolean) IS
+'like mgrepl.resume(), but with accept_loss it continues even if acknowledged commits may be lost';
+
+CREATE FUNCTION mgrepl.accept_log_loss() RETURNS boolean
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_accept_log_loss';
+REVOKE ALL ON FUNCTION mgrepl.accept_log_loss() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION mgrepl.accept_log_loss() TO mgrepl_admin;
+COMMENT ON FUNCTION mgrepl.accept_log_loss() IS
+'lets this node start a new writeset log, because its volume is lost; true if the node was waiting for that volume';
+
 CREATE FUNCTION mgrepl.last_view_rows(OUT name text, OUT sql_address text) RETURNS SETOF record
 LANGUAGE C VOLATILE PARALLEL UNSAFE
 AS 'MODULE_PATHNAME', 'mgrepl_last_view_rows';

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/relpath.h"
+#include "common/string.h"
 #include "storage/fd.h"
 
 #include "host/os/statefile.h"
@@ -19,6 +20,15 @@
 #define STAMP_PREFIX	"pgsql_tmp.mgrepl_stamp."
 #define RECORD_DIR		"pg_logical"
 #define RECORD_PREFIX	"pgsql_tmp.mgrepl_volume_" PG_MAJORVERSION "."
+#define LOG_RECORD		RECORD_PREFIX "log"
+
+/* The fields of a stamp's name */
+typedef struct Stamp
+{
+	uint64		id;
+	uint64		previous;
+	uint64		token;
+} Stamp;
 
 static bool
 has_prefix(const char *name, const char *prefix)
@@ -33,6 +43,8 @@ mgrepl_stamp_record_path(Oid tablespace)
 {
 	static char path[MAXPGPATH];
 
+	if (tablespace == MG_STAMP_OF_LOG)
+		return RECORD_DIR "/" LOG_RECORD;
 	snprintf(path, sizeof(path), RECORD_DIR "/" RECORD_PREFIX "%u", tablespace);
 	return path;
 }
@@ -66,7 +78,8 @@ mgrepl_stamp_remove_records(bool all)
 		char		path[MAXPGPATH];
 		struct stat st;
 
-		if (!has_prefix(entry->d_name, RECORD_PREFIX))
+		if (!has_prefix(entry->d_name, RECORD_PREFIX) ||
+			(!all && strcmp(entry->d_name, LOG_RECORD) == 0))
 			continue;
 		join_path_components(path, "pg_tblspc", entry->d_name + strlen(RECORD_PREFIX));
 		if (!all && (lstat(path, &st) == 0 || errno != ENOENT))
@@ -93,6 +106,15 @@ has_relation_files(const char *path)
 	return found;
 }
 
+/* Is this entry of the volume's directory, at "path", part of a database or of a log? */
+static bool
+is_data(const MgStampedVolume *volume, const char *name, const char *path)
+{
+	if (volume->tablespace == MG_STAMP_OF_LOG)
+		return pg_str_endswith(name, ".seg") || strcmp(name, "node.state") == 0;
+	return isdigit((unsigned char) name[0]) && has_relation_files(path);
+}
+
 /*
  * Finds the stamp and the data; false with errno.  Files that were copied over others leave several
  * stamps, and the one that arrived last describes them.
@@ -116,8 +138,8 @@ read_directory(MgStampedVolume *volume)
 		int64		changed_ns;
 
 		join_path_components(path, volume->directory, entry->d_name);
-		if (isdigit((unsigned char) entry->d_name[0]) && !volume->has_data)
-			volume->has_data = has_relation_files(path);
+		if (!volume->has_data)
+			volume->has_data = is_data(volume, entry->d_name, path);
 		if (!has_prefix(entry->d_name, STAMP_PREFIX))
 			continue;
 		if (stat(path, &st) != 0)
@@ -142,17 +164,28 @@ next_field(char **at)
 	return value;
 }
 
+static Stamp
+parse_stamp(MgStampedVolume *volume)
+{
+	char	   *at = strrchr(volume->stamp, '/') + 1 + strlen(STAMP_PREFIX);
+	Stamp		stamp;
+
+	stamp.id = next_field(&at);
+	stamp.previous = next_field(&at);
+	stamp.token = next_field(&at);
+	return stamp;
+}
+
 static MgVolumeState
 compare_stamp(MgStampedVolume *volume)
 {
-	char	   *at = strrchr(volume->stamp, '/') + 1 + strlen(STAMP_PREFIX);
-	uint64		id = next_field(&at);
-	uint64		previous = next_field(&at);
-	uint64		token = next_field(&at);
+	Stamp		stamp = parse_stamp(volume);
+	uint64		token = volume->record.token;
 
-	if (id != volume->record.id)
+	if (stamp.id != volume->record.id)
 		return MG_STAMP_FOREIGN;
-	if (token != volume->record.token && previous != volume->record.token)
+	if (volume->tablespace == MG_STAMP_OF_LOG ? stamp.token < token :
+		stamp.token != token && stamp.previous != token)
 		return MG_STAMP_OTHER_TIME;
 	return volume->record.is_incomplete ? MG_STAMP_INCOMPLETE : MG_STAMP_GOOD;
 }
@@ -192,7 +225,37 @@ mgrepl_stamp_inspect(MgStampedVolume *volume)
 		volume->state = find_state(volume);
 }
 
+const char *
+mgrepl_stamp_state_text(MgVolumeState state)
+{
+	static const char *const texts[] = {
+		[MG_STAMP_UNREADABLE] = "or its record cannot be read",
+		[MG_STAMP_MISSING] = "is missing",
+		[MG_STAMP_UNSTAMPED] = "has files, but not this node's stamp",
+		[MG_STAMP_FOREIGN] = "belongs to another node or tablespace",
+		[MG_STAMP_OTHER_TIME] = "is older or newer than the data directory",
+		[MG_STAMP_INCOMPLETE] = "may lack writes, because another volume was in its place",
+	};
+
+	Assert(state != MG_STAMP_GOOD);
+	return texts[state];
+}
+
 /* ---- renewal ---- */
+
+/* A log keeps its ID and count when the data is replaced, so that kept data can still use it. */
+static uint64
+next_token_of_log(MgStampedVolume *volume)
+{
+	if (volume->stamp[0] != '\0')
+	{
+		Stamp		stamp = parse_stamp(volume);
+
+		volume->record.id = stamp.id;
+		volume->record.token = stamp.token;
+	}
+	return volume->record.token + 1;
+}
 
 static void
 remove_other_stamps(const MgStampedVolume *volume)
@@ -223,6 +286,8 @@ mgrepl_stamp_renew(MgStampedVolume *volume)
 		return false;
 	if (record->id == 0)
 		record->id = token | 1;
+	if (volume->tablespace == MG_STAMP_OF_LOG)
+		token = next_token_of_log(volume);
 	snprintf(path, sizeof(path), "%s/" STAMP_PREFIX "%llx.%llx.%llx", volume->directory,
 			 (unsigned long long) record->id, (unsigned long long) record->token,
 			 (unsigned long long) token);

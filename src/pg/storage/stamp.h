@@ -1,11 +1,14 @@
 /*
- * pg/storage/stamp.h - ties the volume of a tablespace to one state of one data directory.
+ * pg/storage/stamp.h - ties a volume to one state of one data directory.
  *
  * The volume has a stamp, and the data directory has a record of it.  Renewing changes the stamp
  * first, and the new stamp names the recorded one, so they match after a crash at any point.
  * Base backups omit both.  The next state transfer or major version starts without records.
  *
- * Any process can inspect.  A process that changes a stamp or record must hold
+ * The volume holds a tablespace or the writeset log.  The log's tokens count its renewals, and only
+ * a log that is older than the record is in the state OTHER_TIME.
+ *
+ * Any process can inspect.  A process that changes a tablespace's stamp or record must hold
  * TablespaceCreateLock, or be the only one.  No function raises an error.
  */
 #ifndef MGREPL_STORAGE_STAMP_H
@@ -14,6 +17,9 @@
 #include "postgres.h"
 
 #include "access/xlogdefs.h"
+
+/* Stands for the writeset log where a tablespace is expected */
+#define MG_STAMP_OF_LOG InvalidOid
 
 typedef enum MgVolumeState
 {
@@ -32,7 +38,7 @@ typedef enum MgVolumeState
 typedef struct MgStampRecord
 {
 	uint64		id;				/* random, and constant; 0: the volume is not stamped */
-	uint64		token;			/* random, and new at each renewal */
+	uint64		token;			/* new at each renewal; random for a tablespace */
 	XLogRecPtr	wal_end;		/* before the last renewal */
 	XLogRecPtr	checkpoint;		/* likewise */
 	uint64		device;			/* of the directory that has the stamp */
@@ -45,7 +51,7 @@ typedef struct MgStampRecord
 typedef struct MgStampedVolume
 {
 	Oid			tablespace;
-	char		directory[MAXPGPATH];	/* this major version's, in the tablespace's location */
+	char		directory[MAXPGPATH];	/* the log's, or this major version's in a location */
 
 	/* Results of mgrepl_stamp_inspect() */
 	MgVolumeState state;
@@ -59,6 +65,9 @@ typedef struct MgStampedVolume
 /* The caller sets the first two fields. */
 extern void mgrepl_stamp_inspect(MgStampedVolume *volume);
 
+/* Completes the sentence "the volume ...", for any state but GOOD. */
+extern const char *mgrepl_stamp_state_text(MgVolumeState state);
+
 /* Stamps an inspected volume, and saves volume->record.  Durable; false with errno. */
 extern bool mgrepl_stamp_renew(MgStampedVolume *volume);
 
@@ -68,7 +77,7 @@ extern bool mgrepl_stamp_save_record(const MgStampedVolume *volume);
 /* Relative to the data directory, and valid until the next call */
 extern const char *mgrepl_stamp_record_path(Oid tablespace);
 
-/* Removes the records of all tablespaces, or only of those that no longer exist. */
+/* Removes all records, or only those of tablespaces that no longer exist. */
 extern void mgrepl_stamp_remove_records(bool all);
 
 #endif							/* MGREPL_STORAGE_STAMP_H */

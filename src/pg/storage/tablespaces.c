@@ -53,16 +53,6 @@ static struct
 	int64		renew_at_us;
 }			guard;
 
-static const char *const state_texts[] = {
-	[MG_STAMP_GOOD] = "could not be attached again",
-	[MG_STAMP_UNREADABLE] = "or its record cannot be read",
-	[MG_STAMP_MISSING] = "is missing",
-	[MG_STAMP_UNSTAMPED] = "has files, but not this node's stamp",
-	[MG_STAMP_FOREIGN] = "belongs to another node or tablespace",
-	[MG_STAMP_OTHER_TIME] = "is older or newer than the data directory",
-	[MG_STAMP_INCOMPLETE] = "may lack writes, because another volume was in its place",
-};
-
 /* ---- links ---- */
 
 /* An in-place tablespace has no link, and needs no guard. */
@@ -155,7 +145,9 @@ describe(const Tablespace *space)
 	static char text[2 * MAXPGPATH];
 
 	snprintf(text, sizeof(text), "the volume of tablespace %u at \"%s\" %s",
-			 space->volume.tablespace, space->location, state_texts[space->volume.state]);
+			 space->volume.tablespace, space->location,
+			 space->volume.state == MG_STAMP_GOOD ? "could not be attached again" :
+			 mgrepl_stamp_state_text(space->volume.state));
 	return text;
 }
 
