@@ -8,9 +8,10 @@
 
 #include "bgworkers/provider/duplicate.h"
 #include "bgworkers/provider/provider_int.h"
-#include "core/voters.h"
+#include "pg/identity/awaited.h"
 #include "pg/identity/last_view.h"
 #include "pg/node/order.h"
+#include "pg/storage/gaps.h"
 #include "pg/util/guc.h"
 
 #define STAGE_ASKED 1
@@ -20,7 +21,7 @@ static struct
 	int64		tick_at;
 	uint64		saved_view;		/* the ID of the last view that was saved */
 	bool		is_calling;		/* for a session of this node */
-	mg_view		awaited;		/* after founding: the previous data voters; otherwise empty */
+	bool		has_caught_up;	/* in this process, so the gaps are closed */
 }			state;
 
 static void
@@ -45,6 +46,7 @@ begin_call(void)
 		mgrepl_last_view_read(&mgrepl_me.position.uuid, &mgrepl_me.resume.voters);
 		mgrepl_provider_add_setting_to_seeds();
 		mg_resume_begin(&mgrepl_me.resume, mgrepl_me.node, mgrepl_me.seeds);
+		mgrepl_me.resume.accepts_loss = mgrepl_shared->command.argument[0] != '\0';
 	}
 }
 
@@ -73,6 +75,9 @@ end_call(const mg_resume *r)
 	snprintf(message, sizeof(message), "could not resume the cluster: %s", r->problem);
 	if (r->result == MG_RESUME_REFUSED)
 		answer(false, message, r->hint);
+	else if (r->may_lose)
+		answer(true, "", "the cluster has resumed without a majority of its writeset logs, so "
+			   "acknowledged commits may be lost");
 	else
 		answer(true, "", "");
 }
@@ -81,6 +86,12 @@ static void
 describe(mg_resume_report *own)
 {
 	mg_replica_describe(&mgrepl_me.replica, mgrepl_order_committed(), mgrepl_me.data_epoch, own);
+	if (mg_log_damaged(mgrepl_me.log) || mgrepl_gap_exists(MG_GAP_LOG))
+		own->flags &= ~MG_RESUME_HAS_LOG;
+	if (mgrepl_gap_exists(MG_GAP_BACKUP))
+		own->flags |= MG_RESUME_RESTORED;
+	else if (!mgrepl_gap_exists(MG_GAP_CRASH))
+		own->flags |= MG_RESUME_COMPLETE;
 	if (mgrepl_me.put_back)
 		own->flags |= MG_RESUME_UNDONE;
 	if (pg_atomic_read_u64(&mgrepl_shared->apply_failed) != 0)
@@ -91,8 +102,9 @@ describe(mg_resume_report *own)
 }
 
 static void
-follow(const char *address)
+follow(const char *address, const mg_view *voters)
 {
+	(void) mgrepl_awaited_begin(mgrepl_me.node, voters);	/* the founder needs its vote anyway */
 	ereport(LOG, (errmsg("mgrepl: resuming the cluster from the node at %s", address)));
 	mgrepl_me.evicted = true;	/* the join needs a new core */
 	rejoin_at(address);
@@ -101,52 +113,15 @@ follow(const char *address)
 	mgrepl_me.follows_founder = false;
 }
 
-static uint32
-count_voters(const mg_view *view)
-{
-	uint32		n = 0;
-
-	for (uint32 m = 0; m < mg_view_size(view); m++)
-		n += view->members[m].role == MG_ROLE_DATA && view->members[m].weight > 0;
-	return n;
-}
-
-/*
- * The founder's first view has one member, whose disk alone must not hold a commit.  A view of two
- * can shrink to one again, so the former voters count until the view has as many.
- */
-static void
-await_majority(void)
-{
-	const mg_view *view = mg_node_view(mgrepl_me.node);
-	uint32		joined = 0;
-
-	for (uint32 m = 0; m < state.awaited.n; m++)
-	{
-		int			present = mg_view_find_name(view, state.awaited.members[m].name);
-
-		/* A new member has no weight at first, so no commit waits for its disk. */
-		if (present >= 0 && view->members[present].weight > 0)
-			joined |= MG_VOTER_BIT(m);
-	}
-	if (mg_node_self(mgrepl_me.node) == 0 || count_voters(view) >= count_voters(&state.awaited))
-		state.awaited.n = 0;
-	mgrepl_condition_set(MG_COND_RESUMING,
-						 state.awaited.n > 0 && !mg_view_is_majority(&state.awaited, joined, 0),
-						 (MgEvidence) {0});
-}
-
 static void
 found(const mg_view *voters)
 {
+	if (!mgrepl_awaited_begin(mgrepl_me.node, voters))
+		return;
 	ereport(LOG, (errmsg("mgrepl: resuming the cluster from this node, the most advanced voter")));
-	state.awaited.n = 0;
-	for (uint32 m = 0; m < mg_view_size(voters) && voters->keeps_votes; m++)
-		if (voters->members[m].role == MG_ROLE_DATA)
-			state.awaited.members[state.awaited.n++] = voters->members[m];
 	mgrepl_me.evicted = true;	/* the bootstrap needs a new core */
 	mgrepl_provider_bootstrap(true, true);
-	await_majority();
+	mgrepl_awaited_tend(mgrepl_me.node);
 }
 
 static void
@@ -160,7 +135,7 @@ tick(mg_resume *r)
 	describe(&own);
 	step = mg_resume_tick(r, &own, mgrepl_me.now);
 	if (step == MG_RESUME_FOLLOW)
-		follow(r->address);
+		follow(r->address, &r->voters);
 	else if (step == MG_RESUME_FOUND)
 		found(&r->voters);
 	while ((in.text = mg_resume_next_message(r, &message)) != NULL)
@@ -176,12 +151,44 @@ tick(mg_resume *r)
 }
 
 static bool
-is_asked(void)
+is_asked(MgCommandKind kind)
 {
 	if (pg_atomic_read_u32(&mgrepl_shared->command.stage) != STAGE_ASKED)
 		return false;
 	pg_read_barrier();
-	return mgrepl_shared->command.kind == MG_COMMAND_RESUME;
+	return mgrepl_shared->command.kind == kind;
+}
+
+/* A forced bootstrap continues without the other voters.  A resumed cluster only stops waiting. */
+static void
+take_forced_bootstrap(void)
+{
+	if (!mgrepl_me.asked && is_asked(MG_COMMAND_BOOTSTRAP) &&
+		mgrepl_shared->command.argument[0] != '\0' && mgrepl_awaited_give_up(mgrepl_me.node))
+		answer(true, "", "this node no longer waits for the other voters, so its commits are on "
+			   "a minority of the former disks");
+}
+
+/* A replacement log looks like any other once it has entries, so the loss is noted beforehand. */
+static void
+load_state(void)
+{
+	mgrepl_last_view_read(&mgrepl_me.position.uuid, &mgrepl_me.resume.voters);
+	mgrepl_awaited_load();
+	if (mg_log_last(mgrepl_me.log) == 0 && !mg_uuid_is_zero(&mgrepl_me.position.uuid))
+		mgrepl_gap_set(MG_GAP_LOG, true);
+}
+
+/* Every commit that this node acknowledged before its start precedes its present view. */
+static void
+close_gaps(const mg_view *view)
+{
+	if (state.has_caught_up || !mg_state_is_synced(mg_node_get_state(mgrepl_me.node)) ||
+		mgrepl_order_committed() < view->id)
+		return;
+	state.has_caught_up = true;
+	for (MgGap gap = 0; gap < MG_GAP_COUNT; gap++)
+		mgrepl_gap_set(gap, false);
 }
 
 void
@@ -191,18 +198,20 @@ mgrepl_provider_tend_resume(void)
 	const mg_view *view = mg_node_view(mgrepl_me.node);
 
 	if (state.tick_at == 0)
-		mgrepl_last_view_read(&mgrepl_me.position.uuid, &r->voters);
+		load_state();
 	if (view->id != state.saved_view && mg_state_is_synced(mg_node_get_state(mgrepl_me.node)))
 	{
 		state.saved_view = view->id;
 		r->voters = *view;
 		mgrepl_last_view_write(view);
 	}
+	close_gaps(view);
+	mgrepl_awaited_tend(mgrepl_me.node);
+	take_forced_bootstrap();
 	if (mgrepl_me.now < state.tick_at)
 		return;
 	state.tick_at = mgrepl_me.now + MG_RESUME_TICK_US;
-	await_majority();
-	if (!is_asked())
+	if (!is_asked(MG_COMMAND_RESUME))
 	{
 		state.is_calling = false;
 		mg_resume_cancel(r);

@@ -99,6 +99,7 @@ mg_resume_begin(mg_resume *r, const mg_node *node, const char *addresses)
 	};
 	r->step_us = node->now_us;
 	r->result = MG_RESUME_PENDING;
+	r->accepts_loss = r->may_lose = false;
 	r->n_nodes = 1;
 	while (mg_next_address(node, &addresses, address))
 		(void) node_at(r, address);
@@ -154,13 +155,23 @@ find_leader(mg_resume *r)
 	return result;
 }
 
+/* Do these members of the view have a majority?  Absent members vote, too. */
+static bool
+is_majority(const mg_view *view, uint32_t members)
+{
+	mg_view		electorate = *view;
+
+	electorate.n = mg_view_size(view);
+	electorate.n_absent = 0;
+	return mg_view_is_majority(&electorate, members, 0);
+}
+
 /* Have all data members answered, and are they unable to elect a leader? */
 static bool
 voters_are_ready(mg_resume *r)
 {
 	const mg_resume_report *own = &r->nodes[0].report;
 	const mg_view *view = &r->voters;
-	mg_view		electorate = *view;
 	uint32_t	intact = 0;
 
 	if (view->n == 0)
@@ -181,9 +192,7 @@ voters_are_ready(mg_resume *r)
 		if (report != NULL && has(report, MG_RESUME_HAS_IDENTITY))
 			intact |= MG_VOTER_BIT(m - view->members);
 	}
-	electorate.n = mg_view_size(view);	/* absent members vote, too */
-	electorate.n_absent = 0;
-	if (mg_view_is_majority(&electorate, intact, 0))
+	if (is_majority(view, intact))
 		return blocked_by(r, view->members[__builtin_ctz(intact)].name,
 						  "is part of a majority that can still vote",
 						  "Those nodes resume by themselves when they reach each other.");
@@ -211,6 +220,64 @@ is_better(const mg_resume_report *a, const mg_resume_report *b)
 	return strcmp(a->name, b->name) < 0;
 }
 
+/* Does this node still have every entry that it has acknowledged?  A log in a backup is old. */
+static bool
+keeps_entries(const mg_resume_report *report)
+{
+	return has(report, MG_RESUME_UNDONE) ||
+		(has(report, MG_RESUME_HAS_LOG) && !has(report, MG_RESUME_RESTORED));
+}
+
+/*
+ * Returns a node whose lost log may have held an acknowledged commit that "best" lacks, or NULL.
+ * Such a commit was in the logs of a majority, and in the data of its origin.  It is therefore
+ * safe if the nodes without a log are no majority, or if the data of every origin is complete.
+ *
+ * An operator who has restored every node from a backup has already chosen to lose later commits.
+ */
+static const mg_resume_report *
+find_needed_log(const mg_resume *r, const mg_resume_report *best)
+{
+	const mg_view *view = &r->voters;
+	const mg_resume_report *needed = NULL;
+	uint32_t	without_log = 0;
+	bool		all_restored = true;
+	bool		all_complete = best->last >= view->members_id;	/* covers removed members */
+
+	for (uint32_t m = 0; m < mg_view_size(view); m++)
+	{
+		const mg_resume_report *report = answer_of(r, view->members[m].name);
+
+		if (view->members[m].role != MG_ROLE_DATA)
+		{
+			without_log |= MG_VOTER_BIT(m);
+			continue;
+		}
+		MG_ASSERT(report != NULL);
+		all_restored = all_restored && has(report, MG_RESUME_RESTORED);
+		all_complete = all_complete && has(report, MG_RESUME_COMPLETE);
+		if (!keeps_entries(report))
+		{
+			without_log |= MG_VOTER_BIT(m);
+			needed = report;
+		}
+	}
+	return all_restored || all_complete || !is_majority(view, without_log) ? NULL : needed;
+}
+
+static bool
+loss_is_excluded_or_accepted(mg_resume *r, const mg_resume_report *best)
+{
+	const mg_resume_report *needed = find_needed_log(r, best);
+
+	r->may_lose = needed != NULL;
+	return needed == NULL || r->accepts_loss ||
+		blocked_by(r, needed->name, "lacks its writeset log, and the remaining logs may not have "
+				   "all acknowledged commits",
+				   "Mount or restore the missing logs, and restart those servers. If the logs are "
+				   "permanently lost, call mgrepl.resume(accept_loss => true).");
+}
+
 static bool
 choose_founder(mg_resume *r)
 {
@@ -234,6 +301,8 @@ choose_founder(mg_resume *r)
 			return blocked_by(r, n->report.name,
 							  "has transactions that the node with the latest epoch lacks",
 							  "Decide which data to keep. " FORCE_HINT);
+	if (!loss_is_excluded_or_accepted(r, best))
+		return false;
 	memcpy(r->request.founder, best->name, sizeof(best->name));
 	memcpy(r->request.address, best->address, sizeof(best->address));
 	return true;
@@ -284,6 +353,8 @@ advance_call(mg_resume *r, int64_t now_us)
 		if (all_follow(r))
 			enter_step(r, MG_RESUME_FOUND, now_us);
 	}
+	if (r->may_lose && !r->accepts_loss)
+		return MG_RESUME_REFUSED;	/* all have answered, so waiting cannot help */
 	return now_us - r->step_us < STEP_US ? MG_RESUME_PENDING : MG_RESUME_REFUSED;
 }
 

@@ -10,6 +10,8 @@
  *			admission.  From then on they acknowledge nothing, so their reports are final.
  *	FOUND	The founder forces a bootstrap, which starts a branch.
  *
+ * A call that could lose an acknowledged commit is refused, unless the operator accepts that.
+ *
  * No node takes a step while it has a leader.  A follower neither founds nor follows a second
  * founder, so concurrent calls start one branch.  A call that ends early can be repeated.
  *
@@ -27,10 +29,14 @@
 /* Flags of a report */
 #define MG_RESUME_HAS_LEADER	0x01
 #define MG_RESUME_HAS_IDENTITY	0x02
-#define MG_RESUME_HAS_LOG		0x04	/* its log continues its data */
+#define MG_RESUME_HAS_LOG		0x04	/* its log continues its data, and has lost nothing */
 #define MG_RESUME_BUSY			0x08	/* it is applying or copying, and cannot take a step yet */
 #define MG_RESUME_DIFFERS		0x10	/* its data has diverged: it neither founds nor follows */
 #define MG_RESUME_UNDONE		0x20	/* a restore undid the end of its log: it only follows */
+
+/* Release 1.6 ignores these flags and never sets them, so its nodes count as crashed. */
+#define MG_RESUME_COMPLETE		0x40	/* its data has all commits that its clients saw succeed */
+#define MG_RESUME_RESTORED		0x80	/* its data is a backup, and has not caught up since */
 
 typedef struct mg_resume_report
 {
@@ -86,6 +92,8 @@ typedef struct mg_resume
 	/* this node's call */
 	mg_resume_request request;
 	int64_t		step_us;		/* when its current step began */
+	bool		accepts_loss;	/* the owner can set this after mg_resume_begin() */
+	bool		may_lose;		/* the founder may lack acknowledged commits */
 	mg_resume_result result;
 	char		problem[MG_REASON_BYTES_MAX];
 	const char *hint;

@@ -377,7 +377,7 @@ sub _resume_alone
 	remove_tree($op->dir($_) . "/$log_dir") for 1 .. 3;
 	$op->boot($_) for 1 .. 3;
 	MgCluster::wait_for("node $i to resume", sub {
-		$op->peek($i, 'SELECT mgrepl.resume()');
+		$op->peek($i, 'SELECT mgrepl.resume(accept_loss => true)');
 		return $op->peek($i, 'SELECT 1 FROM mgrepl.stat_node WHERE is_primary');
 	});
 	return _all_of(@undo);

@@ -2,13 +2,30 @@
  * A majority of the nodes loses its identities, and operators resume the cluster (core/resume.h).
  *
  * The nodes crash under load at different times, so their logs differ.  Unlike after other forced
- * bootstraps, no delivered entry may be missing.
+ * bootstraps, no delivered entry may be missing.  Some nodes also start without their logs.  If an
+ * entry could then be missing, the call must be refused until the logs are back.
  */
+#include <stdlib.h>
+
 #include "core/resume.h"
 #include "sim/sim.h"
 
 #define RESUME_US	(30 * SECOND)
 #define LOSS_PERCENT	20
+
+/* The logs that hosts had before they started without them */
+typedef struct lost_logs
+{
+	sim_log		logs[HOSTS_MAX];
+	uint32_t	hosts;			/* a bit for each */
+	uint32_t	weight;
+} lost_logs;
+
+static bool
+is_complete(const world *w, const sim_host *h)
+{
+	return h->store.committed >= w->n_history;
+}
 
 void
 resume_receive(world *w, const sim_host *h, const void *bytes, size_t len)
@@ -29,7 +46,11 @@ tick(world *w, sim_host *h)
 
 	if (!h->running || r->n_nodes == 0)
 		return MG_RESUME_ASK;
-	mg_replica_describe(&h->replica, h->store.committed, 0, &own);
+	mg_replica_describe(&h->replica, h->store.committed, h->store.epoch, &own);
+	if (is_complete(w, h))
+		own.flags |= MG_RESUME_COMPLETE;
+	else if (h->log.last == 0 && h->index % 2 == 1)
+		own.flags |= MG_RESUME_RESTORED;	/* that is no consent unless all hosts are */
 	if (h->store.n_pending > 0 || h->n_outcomes > 0 || h->bootstrap_due)
 		own.flags |= MG_RESUME_BUSY;
 	step = mg_resume_tick(r, &own, host_time(w, h));
@@ -58,7 +79,7 @@ tick(world *w, sim_host *h)
 
 /* Calls on "caller" and some other hosts, and returns the number of bootstraps. */
 static int
-call(world *w, const sim_host *caller)
+call(world *w, const sim_host *caller, bool accepts_loss)
 {
 	int64_t		until = w->now + RESUME_US;
 	int			founded = 0;
@@ -67,6 +88,7 @@ call(world *w, const sim_host *caller)
 	for (sim_host *h = w->hosts; h < w->hosts + w->n; h++)
 		if (h->running && (h == caller || percent(w, 30)))
 			mg_resume_begin(&w->resumes[h->index], h->node, "");
+	w->resumes[caller->index].accepts_loss = accepts_loss;
 	while (is_pending)
 	{
 		if (w->now > until)
@@ -82,6 +104,54 @@ call(world *w, const sim_host *caller)
 	return founded;
 }
 
+static void
+lose_log(sim_host *h, lost_logs *lost)
+{
+	log_copy(&lost->logs[h->index], &h->log);
+	log_empty(&h->log);
+	lost->hosts |= UINT32_C(1) << h->index;
+	lost->weight += h->weight;
+}
+
+static void
+return_logs(world *w, const lost_logs *lost)
+{
+	for (sim_host *h = w->hosts; h < w->hosts + w->n; h++)
+	{
+		if ((lost->hosts & (UINT32_C(1) << h->index)) == 0)
+			continue;
+		host_crash(w, h, CRASH_KILL, -1);
+		log_copy(&h->log, &lost->logs[h->index]);
+		host_start(w, h);
+	}
+}
+
+/*
+ * A majority lacks its logs.  Unless all data is complete, a plain call must be refused.  Returns
+ * true if the operator then accepts the loss, which happens only where nothing is really lost.
+ */
+static bool
+survive_lost_logs(world *w, const sim_host *caller, const lost_logs *lost)
+{
+	bool		all_complete = true;
+	bool		has_survived = false;
+
+	for (const sim_host *h = w->hosts; h < w->hosts + w->n; h++)
+	{
+		all_complete = all_complete && is_complete(w, h);
+		has_survived = has_survived || (h->log.last >= w->n_history && is_complete(w, h));
+	}
+	if (all_complete)
+		return false;
+	if (call(w, caller, false) != 0)
+		sim_fail(w, "the cluster resumes without a majority of its logs, and without consent");
+	w->sum.refused_resumes++;
+	if (has_survived && percent(w, 50))
+		return true;
+	return_logs(w, lost);
+	return false;
+}
+
 /* Returns false if the scene does not apply.  It needs logs that are complete and durable. */
 bool
 resume_scene(world *w)
@@ -90,6 +160,9 @@ resume_scene(world *w)
 	sim_host   *caller = &w->hosts[(late->index + 1) % w->n];
 	uint32_t	total = 0;
 	uint32_t	intact = 0;
+	int			log_percent = (int) (mg_mix64(w->seed + 2) % 3) * 50;
+	lost_logs	lost = {0};
+	bool		accepts_loss;
 
 	if (mg_mix64(w->seed ^ UINT64_C(0x726573756d65)) % 2 != 0 || w->volatile_percent > 0 ||
 		!w->history[w->last_view].e.view->keeps_votes || w->changes_rule || w->sum.flipped > 0)
@@ -102,7 +175,7 @@ resume_scene(world *w)
 	}
 	w->sum.resume_scenes++;
 	w->resumes = mg_alloc((size_t) w->n * sizeof(mg_resume));
-	w->load = true;
+	w->load = percent(w, 80);
 	for (int k = 1; k <= w->n; k++)
 	{
 		sim_host   *h = &w->hosts[(late->index + k) % w->n];
@@ -120,15 +193,24 @@ resume_scene(world *w)
 		{
 			h->have_saved = false;
 			check_destroyed(w, h);
+			if (percent(w, log_percent))
+				lose_log(h, &lost);
 		}
 		if (h != late)
 			host_start(w, h);
 	}
-	if (percent(w, 30) && call(w, caller) != 0)
+	if (percent(w, 30) && call(w, caller, false) != 0)
 		sim_fail(w, "the cluster resumes without %s", late->name);
 	host_start(w, late);
-	if (call(w, caller) != 1)
+	accepts_loss = lost.weight * 2 > total && survive_lost_logs(w, caller, &lost);
+	if (call(w, caller, accepts_loss) != 1)
 		sim_fail(w, "the cluster does not resume once: %s", w->resumes[caller->index].problem);
+	for (sim_log *log = lost.logs; log < lost.logs + w->n; log++)
+	{
+		if (log->ring != NULL)
+			log_empty(log);
+		free(log->ring);
+	}
 	mg_free(w->resumes);
 	w->resumes = NULL;
 	return true;

@@ -53,7 +53,7 @@
 	X(starved) X(all_starved) X(leaders_relieved) X(all_shut_down) X(writers_followed) \
 	X(turns) X(turns_abandoned) X(rebuilds) \
 	X(stepped_aside) X(stayed_full) X(returned_needed) X(returned_with_space) \
-	X(clean_stops) X(absences) X(returns) X(expulsions) X(rule_changes) X(stop_scenes) X(resume_scenes) X(damaged_members) \
+	X(clean_stops) X(absences) X(returns) X(expulsions) X(rule_changes) X(stop_scenes) X(resume_scenes) X(refused_resumes) X(damaged_members) \
 	X(reservations_renewed) X(drafts_below_floor) \
 	X(unlocked_passed) X(unlocked_refused) \
 	X(strays) X(stray_frames) X(consents) X(companions) X(split_scenes) X(closed_hosts) \

@@ -319,8 +319,10 @@ mgrepl_bootstrap(PG_FUNCTION_ARGS)
 Datum
 mgrepl_resume(PG_FUNCTION_ARGS)
 {
+	bool		accept_loss = PG_NARGS() > 0 && !PG_ARGISNULL(0) && PG_GETARG_BOOL(0);
+
 	command_prepare("mgrepl.resume()");
-	command_run(MG_COMMAND_RESUME, "");
+	command_run(MG_COMMAND_RESUME, accept_loss ? "accept_loss" : "");
 	for (int ms = 0; ms < RESUME_WAIT_MS; ms += COMMAND_POLL_MS)
 	{
 		if (mgrepl_node_may(MG_SERVE_WRITES))

@@ -414,9 +414,9 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.finding = "it has resumed the cluster, and waits for the other voters",
 		.health_text = "it waits for the other voters",
 		.consequence = "a commit would be on a minority of the disks",
-		.clears = "when a majority has joined",
-		.remedy = "Run mgreplctl doctor on the other nodes. To accept writes without them, restart "
-			"this server.",
+		.clears = "when a majority has joined, or with a forced bootstrap",
+		.remedy = "Run mgreplctl doctor on the other nodes. To accept writes without them, run "
+			"SELECT mgrepl.bootstrap(force => true). One failed disk can then lose commits.",
 	},
 	[MG_COND_DONATING] = {
 		.code = "donating",

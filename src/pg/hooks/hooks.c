@@ -73,6 +73,7 @@
 #include "pg/shortcut/backlog.h"
 #include "pg/shortcut/choose.h"
 #include "pg/sst/dump_expressions.h"
+#include "pg/storage/gaps.h"
 #include "pg/storage/tablespaces.h"
 #include "pg/submit/retry.h"
 #include "pg/submit/sync_wait.h"
@@ -119,6 +120,7 @@ on_shmem_startup(void)
 		prev_shmem_startup();
 	mgrepl_shmem_startup();
 	mgrepl_internals_check_at_shmem_startup();
+	mgrepl_gaps_before_start();
 	mgrepl_tablespaces_before_start();
 }
 

@@ -1,52 +1,34 @@
 /*
  * pg/storage/history.c - see history.h.
- *
- * Each event is an empty file, so that writers need no lock, and hardly any disk space.
  */
 #include "postgres.h"
 
-#include <fcntl.h>
-#include <unistd.h>
-
 #include "miscadmin.h"
 #include "port/pg_bitutils.h"
-#include "storage/fd.h"
 
 #include "pg/condition/gate.h"
 #include "pg/condition/store.h"
+#include "pg/storage/flag_file.h"
 #include "pg/storage/history.h"
 
 #define DIRECTORY	"pg_logical"
 
 static const char *const files[MG_HISTORY_COUNT] = {
-	[MG_HISTORY_SHARED] = DIRECTORY "/pgsql_tmp.mgrepl_shared",	/* each copy notes this itself */
-	[MG_HISTORY_SUSPECT] = DIRECTORY "/mgrepl_suspect",
-	[MG_HISTORY_REFUTED] = DIRECTORY "/pgsql_tmp.mgrepl_refuted",
+	[MG_HISTORY_SHARED] = "pgsql_tmp.mgrepl_shared",	/* each copy notes this itself */
+	[MG_HISTORY_SUSPECT] = "mgrepl_suspect",
+	[MG_HISTORY_REFUTED] = "pgsql_tmp.mgrepl_refuted",
 };
 
 bool
 mgrepl_history_has(MgHistory event)
 {
-	return access(files[event], F_OK) == 0;
+	return mgrepl_flag_file_exists(DIRECTORY, files[event]);
 }
 
 void
 mgrepl_history_note(MgHistory event)
 {
-	int			fd;
-
-	if (mgrepl_history_has(event))
-		return;
-	fd = BasicOpenFile(files[event], O_WRONLY | O_CREAT);
-	if (fd < 0)
-	{
-		ereport(LOG,
-				(errcode_for_file_access(),
-				 errmsg("mgrepl: could not create file \"%s\": %m", files[event])));
-		return;
-	}
-	close(fd);
-	(void) fsync_fname_ext(DIRECTORY, true, false, LOG);
+	mgrepl_flag_file_set(DIRECTORY, files[event], true);
 }
 
 bool
@@ -62,8 +44,7 @@ void
 mgrepl_history_clear(void)
 {
 	for (MgHistory event = 0; event < MG_HISTORY_COUNT; event++)
-		if (mgrepl_history_has(event))
-			(void) durable_unlink(files[event], LOG);
+		mgrepl_flag_file_set(DIRECTORY, files[event], false);
 }
 
 /*
