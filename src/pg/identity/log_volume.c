@@ -33,7 +33,6 @@
 /* Its note (host/log/home.h) exposes a record that was restored from a copy of the files. */
 #define HOME_DIR	"pg_logical/pgsql_tmp.mgrepl_log_home"
 
-#define ACCEPT_COMMAND	"SELECT mgrepl.accept_log_loss()"
 #define MOUNT_REMEDY	"Mount the right volume. If it is permanently lost, "
 #define RETRY_US	(60 * USECS_PER_SEC)
 
@@ -150,12 +149,11 @@ mgrepl_log_volume_is_ready(MgEvidence *evidence)
 	}
 	*evidence = (MgEvidence) {.detail = describe(&volume)};
 	evidence->remedy = obstacle_to_acceptance(&volume);
+
+	/* The condition has no command, because only the operator knows that a volume is lost. */
 	if (evidence->remedy == NULL)
-	{
-		evidence->remedy = MOUNT_REMEDY "run " ACCEPT_COMMAND ". The node then joins with a new "
-			"log, and a commit that only the lost log had is lost.";
-		evidence->command = ACCEPT_COMMAND;
-	}
+		evidence->remedy = MOUNT_REMEDY "run SELECT mgrepl.accept_log_loss(). The node then joins "
+			"with a new log. A commit that only the old log had is lost.";
 	return false;
 }
 

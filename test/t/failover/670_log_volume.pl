@@ -37,12 +37,13 @@ sub mount
 	return rmtree("$dir/covered");
 }
 
+# Waits for the condition, whose remedy must name the command only if that would work.
 sub waits
 {
-	my ($i, $pattern, $command, $name) = @_;
-	return ok($c->wait_sql($i, qq{SELECT coalesce(command, '') FROM mgrepl.conditions
-		WHERE is_self AND condition = 'log_unusable' AND detail ~ '$pattern' UNION ALL SELECT '.'},
-		"$command\n."), $name);
+	my ($i, $pattern, $names_command, $name) = @_;
+	return ok($c->wait_sql($i, qq{SELECT remedy ~ 'accept_log_loss' FROM mgrepl.conditions
+		WHERE is_self AND condition = 'log_unusable' AND detail ~ '$pattern'},
+		$names_command ? 't' : 'f'), $name);
 }
 
 sub insert { $c->sql(1, 'INSERT INTO t DEFAULT VALUES'); return ++$rows; }
@@ -68,15 +69,16 @@ insert() for 1 .. 5;
 $c->kill_node($c->all);
 unmount($_) for $c->all;
 $c->start_node($_) for $c->all;
-waits($_, 'is missing', $accept, "n$_ waits for its volume") for $c->all;
+waits($_, 'is missing', 1, "n$_ waits for its volume") for $c->all;
 is_deeply([ glob "$dir/[123]/*" ], [], '... and leaves the mount point empty');
 like(MgCluster::tool('', 'doctor', '-d', $n3->connstr('postgres'))->{out},
 	qr/\Q$dir\E.3.log" is missing.*Mount the right volume.*\Q$accept\E/s,
 	'doctor names the path and both remedies');
+is($c->sql(3, 'SELECT count(command) FROM mgrepl.conditions'), 0, '... but advises no loss');
 
 is($c->sql(3, $accept), 't', 'the loss is accepted too early on one node');
 $c->wait_sql(3, q{SELECT count(*) FROM mgrepl.conditions WHERE condition = 'identity_lost'}, 1);
-mount($_) for $c->all;
+mount($_) for reverse $c->all;
 is_whole('the cluster continues when the volumes are mounted, without a restart');
 is(member_id(), $id, '... and that node is the same member');
 
@@ -87,23 +89,23 @@ system_or_bail('cp', '-a', $n3->data_dir, "$dir/cold");
 $c->start_node(3);
 $c->wait_synced(3);
 unmount(3);
-waits(3, 'is missing', '', 'a running node notices that its volume has gone');
+waits(3, 'is missing', 0, 'a running node notices that its volume has gone');
 $c->refuses(3, $accept, '55000', qr/cannot start a new/, '... and needs a restart for a new log');
 mount(3, 'old');
-waits(3, 'is older than', '', 'an outdated copy is not used');
+waits(3, 'is older than', 0, 'an outdated copy is not used');
 $n3->restart;
 $c->refuses(3, $accept, '55000', qr/cannot start a new/, '... nor overwritten');
 rmdir for glob "$dir/3/log/pgsql_tmp.mgrepl_stamp.*";
-waits(3, 'not this node..? stamp', '', 'a log without a stamp is not used');
+waits(3, 'not this node..? stamp', 0, 'a log without a stamp is not used');
 
 # ---- a lost volume ----
 rmtree("$dir/3/log");
-waits(3, 'is missing', $accept, 'the command appears when the directory is empty');
+waits(3, 'is missing', 1, 'the command appears when the directory is empty');
 is($c->sql(3, $accept), 't', 'the loss is accepted');
 is_whole('the node joins with a new log');
 move(3, 'new');
 move('volume3', 3);
-waits(3, 'was given up', '', 'the former volume is then refused');
+waits(3, 'was given up', 0, 'the former volume is then refused');
 mount(3, 'new');
 is_whole('the new one is used');
 
