@@ -33,6 +33,7 @@ BEGIN
                   'await_fact', 'next_key', 'password_create', 'rotate_key_step', 'rotate_password', 'secret_facts',
                   'invitation_create', 'invitation_seal', 'is_symlink', 'make_database', 'mark', 'rebuild', 'run_as_owner', 'stat_reset',
                   'foreign_paths', 'readmit', 'resume', 'store_key',
+                  'accept_log_loss', 'close_idle_session',
                   'replay_skipped_part', 'skipped_writeset_list', 'skipped_writeset_sql'))
         ) AS o (kind, owner, what)
         JOIN pg_catalog.pg_default_acl d ON d.defaclobjtype::text = o.kind AND d.defaclrole = o.owner AND d.defaclnamespace = 0,
