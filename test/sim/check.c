@@ -425,12 +425,18 @@ check_needed(world *w, const mg_view *view)
 	}
 }
 
+/* Does a bootstrap deliver this entry from the log that it has found? */
+static bool
+is_delivered_by_bootstrap(const sim_host *h, const sim_entry *e)
+{
+	return h->wait_bootstrap && !h->bootstrap_due && e->h.epoch < mg_node_epoch(h->node);
+}
+
 /* A forced bootstrap voids the outcomes that its log holds after the data. */
 static bool
 is_voided_by_force(const sim_host *h, const sim_entry *e)
 {
-	return h->wait_bootstrap && h->by_force && !h->bootstrap_due &&
-		e->h.epoch < mg_node_epoch(h->node);
+	return h->by_force && is_delivered_by_bootstrap(h, e);
 }
 
 /* The first delivery of the next seqno. */
@@ -549,6 +555,10 @@ check_delivery(world *w, sim_host *h, const mg_effect *fx, const sim_record *rec
 	else if (w->history[seqno].passed != passed)
 		sim_fail(w, "%s finds that seqno %llu %s, others that it %s", h->name, (unsigned long long) seqno,
 				 passed ? "passes" : "fails", passed ? "fails" : "passes");
+
+	/* After a restart, even the only member cannot know that it had executed the outcome. */
+	if (w->history[seqno].e.is_outcome && is_delivered_by_bootstrap(h, &w->history[seqno].e))
+		w->has_void_outcome = true;
 	if (w->history[seqno].is_void && fx->kind == MG_DELIVER_OUTCOME)
 		sim_fail(w, "%s executes the outcome at seqno %llu, which a forced bootstrap has voided",
 				 h->name, (unsigned long long) seqno);
