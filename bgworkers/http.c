@@ -22,6 +22,7 @@
 #include "utils/memutils.h"
 
 #include "bgworkers/http.h"
+#include "bgworkers/probe.h"
 #include "bgworkers/status_page.h"
 #include "bgworkers/worker.h"
 #include "host/net/tcp.h"
@@ -29,7 +30,6 @@
 #include "pg/admin/metrics.h"
 #include "pg/condition/gate.h"
 #include "pg/condition/store.h"
-#include "pg/node/drain.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
@@ -135,7 +135,7 @@ reply_text(struct MHD_Connection *connection, unsigned int status, const char *t
 static void
 test_conditions(bool has_request)
 {
-	mgrepl_condition_set(MG_COND_POSTMASTER_SILENT, mgrepl_postmaster_is_silent(has_request), (MgEvidence) {0});
+	mgrepl_health_probe_advance(has_request);
 	mgrepl_condition_set(MG_COND_READ_ONLY, DefaultXactReadOnly, (MgEvidence) {0});
 }
 

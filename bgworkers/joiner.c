@@ -408,7 +408,7 @@ transfer(void)
 	mgrepl_swap_discard();
 	if (!logical && !mgrepl_swap_possible(why, sizeof(why)))
 	{
-		mgrepl_transfer_fail(why, "The data directory must be writable and on a file system such as ext4, xfs, btrfs or tmpfs. PostgreSQL's subdirectories must not be mount points.");
+		mgrepl_transfer_fail(why, MGREPL_SWAP_HINT);
 		return;
 	}
 	memcpy(donors, t->donors, sizeof(donors));

@@ -210,6 +210,14 @@ test_listener(bool is_unheard)
 	mgrepl_condition_set(MG_COND_LISTENS_ON_LOOPBACK, holds, (MgEvidence) {.detail = detail});
 }
 
+const mg_branch *
+mgrepl_provider_containing_branch(void)
+{
+	const mg_other_branch *other = mg_node_other_branch(mgrepl_me.node);
+
+	return other != NULL && is_contained_in(&other->branch) ? &other->branch : NULL;
+}
+
 /* Only this process writes the status, so it reads it without status_lock. */
 void
 mgrepl_provider_test_causes(MgNodeState state)

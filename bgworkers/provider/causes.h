@@ -7,10 +7,14 @@
 
 #include "postgres.h"
 
+#include "core/node.h"
 #include "pg/node/shmem.h"
 
 /* Tests all of them.  The provider calls this just before it publishes "state". */
 extern void mgrepl_provider_test_causes(MgNodeState state);
+
+/* Returns the other branch that this node has heard of, if that has all of this node's commits. */
+extern const mg_branch *mgrepl_provider_containing_branch(void);
 
 /*
  * A file beside the log records why the node has lost its member identity.  It is removed when the

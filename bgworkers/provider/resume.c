@@ -6,11 +6,13 @@
  */
 #include "bgworkers/provider/resume.h"
 
+#include "bgworkers/provider/causes.h"
 #include "bgworkers/provider/duplicate.h"
 #include "bgworkers/provider/provider_int.h"
 #include "pg/identity/awaited.h"
 #include "pg/identity/last_view.h"
 #include "pg/node/order.h"
+#include "pg/node/survey.h"
 #include "pg/storage/gaps.h"
 #include "pg/util/guc.h"
 
@@ -21,6 +23,7 @@ static struct
 	int64		tick_at;
 	uint64		saved_view;		/* the ID of the last view that was saved */
 	bool		is_calling;		/* for a session of this node */
+	uint64		survey;			/* the request that the last check answers */
 	bool		has_caught_up;	/* in this process, so the gaps are closed */
 }			state;
 
@@ -32,14 +35,25 @@ answer(bool ok, const char *message, const char *hint)
 	mgrepl_provider_answer(ok, message, hint);
 }
 
+/* Returns why this node may not ask the others, or NULL. */
+static const char *
+own_obstacle(const char **hint)
+{
+	*hint = "";
+	if (!mg_uuid_is_zero(&mgrepl_me.position.uuid))
+		return mgrepl_duplicate_reason();
+	*hint = "Call mgrepl.resume() on a former member.";
+	return "the data of this server belongs to no cluster";
+}
+
 static void
 begin_call(void)
 {
-	if (mg_uuid_is_zero(&mgrepl_me.position.uuid))
-		answer(false, "the data of this server belongs to no cluster",
-			   "Call mgrepl.resume() on a former member.");
-	else if (mgrepl_duplicate_reason() != NULL)
-		answer(false, mgrepl_duplicate_reason(), "");
+	const char *hint;
+	const char *obstacle = own_obstacle(&hint);
+
+	if (obstacle != NULL)
+		answer(false, obstacle, hint);
 	else
 	{
 		state.is_calling = true;
@@ -48,6 +62,35 @@ begin_call(void)
 		mg_resume_begin(&mgrepl_me.resume, mgrepl_me.node, mgrepl_me.seeds);
 		mgrepl_me.resume.accepts_loss = mgrepl_shared->command.argument[0] != '\0';
 	}
+}
+
+/* A call replaces a check in progress.  The request then remains, so the check begins again. */
+static void
+begin_check_if_requested(void)
+{
+	const mg_other_branch *other = mg_node_other_branch(mgrepl_me.node);
+	char		requested[MG_ADDRESS_BYTES_MAX];
+	char		setting[sizeof(mgrepl_me.seeds) / 2];
+	char	   *addresses;
+	const char *hint;
+	const char *obstacle;
+
+	state.survey = mgrepl_survey_request(requested);
+	if (state.survey == 0)
+		return;
+	obstacle = own_obstacle(&hint);
+	if (obstacle != NULL)
+	{
+		mgrepl_survey_refuse(state.survey, obstacle, hint);
+		return;
+	}
+	mgrepl_last_view_read(&mgrepl_me.position.uuid, &mgrepl_me.resume.voters);
+	mgrepl_provider_addresses_of(mgrepl_cluster_address, setting, sizeof(setting));
+	addresses = psprintf("%s,%s,%s,%s", requested, other != NULL ? other->address : "", setting,
+						 mgrepl_me.seeds);
+	mg_resume_begin_check(&mgrepl_me.resume, mgrepl_me.node, addresses);
+	mgrepl_me.resume.accepts_loss = true;	/* the survey reports whether that is needed */
+	pfree(addresses);
 }
 
 /* Makes the node ask for admission there too, even after a restart. */
@@ -131,9 +174,12 @@ tick(mg_resume *r)
 	mg_buf		message = {0};
 	mg_resume_report own;
 	mg_resume_step step;
+	bool		is_checking = r->request.is_check;
 
 	describe(&own);
 	step = mg_resume_tick(r, &own, mgrepl_me.now);
+	if (is_checking && r->result != MG_RESUME_PENDING)
+		mgrepl_survey_publish(state.survey, r, mgrepl_provider_containing_branch());
 	if (step == MG_RESUME_FOLLOW)
 		follow(r->address, &r->voters);
 	else if (step == MG_RESUME_FOUND)
@@ -214,7 +260,11 @@ mgrepl_provider_tend_resume(void)
 	if (!is_asked(MG_COMMAND_RESUME))
 	{
 		state.is_calling = false;
-		mg_resume_cancel(r);
+		if (!r->request.is_check || mgrepl_duplicate_reason() != NULL)
+		{
+			mg_resume_cancel(r);
+			begin_check_if_requested();
+		}
 	}
 	else if (!state.is_calling)
 		begin_call();

@@ -41,6 +41,14 @@ extern void cli_say(const char *format,...) __attribute__((format(printf, 1, 2))
 extern void cli_error(const char *format,...) __attribute__((format(printf, 1, 2)));
 extern void cli_hint(const char *format,...) __attribute__((format(printf, 1, 2)));
 
+/* Until it is called with NULL, the last error and its hint are stored there instead of printed. */
+typedef struct cli_refusal
+{
+	char		error[1024];
+	char		hint[1024];
+} cli_refusal;
+extern void cli_capture_errors(cli_refusal *to);
+
 /* Removes the progress bar, if one is drawn.  The functions above do so themselves. */
 extern bool cli_bar_is_drawn;
 extern void cli_erase_bar(void);
@@ -98,6 +106,9 @@ extern char cli_connect_failure[1024];
 /* Connects to another server with the options of "first".  The caller checks PQstatus. */
 extern PGconn *cli_connect_alike(PGconn *first, const char *host, const char *port);
 extern PGconn *cli_connect_alike_to(PGconn *first, const char *host, const char *port, const char *database);
+
+/* Does a PostgreSQL server respond there within two seconds?  This needs no login. */
+extern bool cli_server_answers(const char *host, const char *port);
 
 /* Connects to another database of the same server.  NULL: the error has been reported. */
 extern PGconn *cli_connect_database(PGconn *first, const char *database, const char *application);

@@ -22,7 +22,24 @@ volatile sig_atomic_t cli_interrupted = 0;
 char		cli_connect_failure[1024];
 char		cli_named_database[CLI_NAME_BYTES];
 
+static cli_refusal *captured = NULL;
+
 /* ---- words ---- */
+
+void
+cli_capture_errors(cli_refusal *to)
+{
+	captured = to;
+}
+
+/* Keeps only the first line, so that a server's message cannot add lines to the output. */
+static void __attribute__((format(printf, 3, 0)))
+capture(char *to, size_t cap, const char *format, va_list args)
+{
+	vsnprintf(to, cap, format, args);
+	to[strcspn(to, "\n")] = '\0';
+	mg_redact(to);
+}
 
 /* Like vfprintf(), but masks the secrets of invitation tokens. */
 static void __attribute__((format(printf, 2, 0)))
@@ -64,17 +81,29 @@ cli_say(const char *format,...)
 	fflush(stdout);
 }
 
+static void __attribute__((format(printf, 2, 0)))
+print_message(const char *prefix, const char *format, va_list args)
+{
+	cli_erase_bar();
+	fputs(prefix, stderr);
+	print_redacted(stderr, format, args);
+	fputc('\n', stderr);
+}
+
 void
 cli_error(const char *format,...)
 {
 	va_list		args;
 
-	cli_erase_bar();
-	fputs("mgreplctl: ", stderr);
 	va_start(args, format);
-	print_redacted(stderr, format, args);
+	if (captured != NULL)
+	{
+		capture(captured->error, sizeof(captured->error), format, args);
+		captured->hint[0] = '\0';
+	}
+	else
+		print_message("mgreplctl: ", format, args);
 	va_end(args);
-	fputc('\n', stderr);
 }
 
 void
@@ -82,12 +111,12 @@ cli_hint(const char *format,...)
 {
 	va_list		args;
 
-	cli_erase_bar();
-	fputs("HINT:  ", stderr);
 	va_start(args, format);
-	print_redacted(stderr, format, args);
+	if (captured != NULL)
+		capture(captured->hint, sizeof(captured->hint), format, args);
+	else
+		print_message("HINT:  ", format, args);
 	va_end(args);
-	fputc('\n', stderr);
 }
 
 bool
@@ -248,6 +277,15 @@ PGconn *
 cli_connect_alike(PGconn *first, const char *host, const char *port)
 {
 	return cli_connect_alike_to(first, host, port, PQdb(first));
+}
+
+bool
+cli_server_answers(const char *host, const char *port)
+{
+	const char *const keywords[] = {"host", "port", "connect_timeout", NULL};
+	const char *const values[] = {host, port, "2", NULL};
+
+	return PQpingParams(keywords, values, 0) != PQPING_NO_RESPONSE;
 }
 
 static PGconn *

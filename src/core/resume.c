@@ -14,6 +14,7 @@
 #include "core/group/group.h"
 
 #define SETTLE_US	INT64_C(2000000)	/* lets the originals of copies answer, too */
+#define CHECK_US	INT64_C(3000000)
 #define STEP_US		INT64_C(10000000)
 #define FOLLOW_US	INT64_C(15000000)	/* longer than an attempt to join */
 
@@ -106,6 +107,13 @@ mg_resume_begin(mg_resume *r, const mg_node *node, const char *addresses)
 }
 
 void
+mg_resume_begin_check(mg_resume *r, const mg_node *node, const char *addresses)
+{
+	mg_resume_begin(r, node, addresses);
+	r->request.is_check = true;
+}
+
+void
 mg_resume_cancel(mg_resume *r)
 {
 	r->request = (mg_resume_request) {0};
@@ -120,14 +128,28 @@ blocked_by(mg_resume *r, const char *name, const char *problem, const char *hint
 	return false;
 }
 
-static bool
-names_are_unique(mg_resume *r)
+/* Returns the name under which two nodes have answered, or NULL. */
+static const char *
+copied_name(const mg_resume *r)
 {
 	for (const mg_resume_node *n = r->nodes; n < r->nodes + r->n_nodes; n++)
 		if (n->has_answered && answer_of(r, n->report.name) != &n->report)
-			return blocked_by(r, n->report.name, "runs at two addresses",
-							  "One of them is a copy. Stop it, or isolate the copies.");
-	return true;
+			return n->report.name;
+	return NULL;
+}
+
+bool
+mg_resume_has_met_copy(const mg_resume *r)
+{
+	return copied_name(r) != NULL;
+}
+
+static bool
+names_are_unique(mg_resume *r)
+{
+	return !mg_resume_has_met_copy(r) ||
+		blocked_by(r, copied_name(r), "runs at two addresses",
+				   "One of them is a copy. Stop it, or isolate the copies.");
 }
 
 /* Returns the result of the call if some node has a leader, and PENDING otherwise. */
@@ -278,14 +300,45 @@ loss_is_excluded_or_accepted(mg_resume *r, const mg_resume_report *best)
 				   "permanently lost, call mgrepl.resume(accept_loss => true).");
 }
 
-static bool
-choose_founder(mg_resume *r)
+static const mg_resume_report *
+most_advanced(const mg_resume *r)
 {
 	const mg_resume_report *best = &r->nodes[0].report;
 
 	for (const mg_resume_node *n = r->nodes; n < r->nodes + r->n_nodes; n++)
 		if (takes_part(r, n) && is_better(&n->report, best))
 			best = &n->report;
+	return best;
+}
+
+const char *
+mg_resume_silent_voter(const mg_resume *r)
+{
+	const mg_view *view = &r->voters;
+
+	for (const mg_member *m = view->members; m < view->members + mg_view_size(view); m++)
+		if (m->role == MG_ROLE_DATA && answer_of(r, m->name) == NULL)
+			return m->name;
+	return NULL;
+}
+
+const mg_resume_report *
+mg_resume_last_resort(const mg_resume *r)
+{
+	if (r->voters.n == 0 || mg_resume_has_met_copy(r) || mg_resume_silent_voter(r) != NULL)
+		return NULL;
+	for (const mg_resume_node *n = r->nodes; n < r->nodes + r->n_nodes; n++)
+		if (n->has_answered &&
+			(!has(&n->report, MG_RESUME_DIFFERS) || n->report.branch != r->nodes[0].report.branch))
+			return NULL;
+	return most_advanced(r);
+}
+
+static bool
+choose_founder(mg_resume *r)
+{
+	const mg_resume_report *best = most_advanced(r);
+
 	MG_ASSERT(!has(best, MG_RESUME_HAS_LEADER));
 	if (!can_found(best))
 		return blocked_by(r, best->name, "has the most advanced log, but its data has diverged or "
@@ -336,6 +389,8 @@ advance_call(mg_resume *r, int64_t now_us)
 	mg_resume_result result;
 
 	MG_ASSERT(r->result == MG_RESUME_PENDING);
+	if (r->request.is_check && now_us - r->step_us < SETTLE_US)
+		return MG_RESUME_PENDING;	/* its owner wants all answers, whatever the result is */
 	if (has(&r->nodes[0].report, MG_RESUME_HAS_LEADER))
 		return MG_RESUME_DONE;
 	if (!names_are_unique(r))
@@ -349,13 +404,16 @@ advance_call(mg_resume *r, int64_t now_us)
 						  "See its server log, and try again.");
 	else if (voters_are_ready(r) && choose_founder(r))
 	{
+		if (r->request.is_check)
+			return MG_RESUME_READY;
 		enter_step(r, MG_RESUME_FOLLOW, now_us);
 		if (all_follow(r))
 			enter_step(r, MG_RESUME_FOUND, now_us);
 	}
 	if (r->may_lose && !r->accepts_loss)
 		return MG_RESUME_REFUSED;	/* all have answered, so waiting cannot help */
-	return now_us - r->step_us < STEP_US ? MG_RESUME_PENDING : MG_RESUME_REFUSED;
+	return now_us - r->step_us < (r->request.is_check ? CHECK_US : STEP_US) ?
+		MG_RESUME_PENDING : MG_RESUME_REFUSED;
 }
 
 /* ---- any node ---- */

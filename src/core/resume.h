@@ -11,6 +11,7 @@
  *	FOUND	The founder forces a bootstrap, which starts a branch.
  *
  * A call that could lose an acknowledged commit is refused, unless the operator accepts that.
+ * A check (mg_resume_begin_check) ends after ASK, with what a call would find.
  *
  * No node takes a step while it has a leader.  A follower neither founds nor follows a second
  * founder, so concurrent calls start one branch.  A call that ends early can be repeated.
@@ -63,6 +64,7 @@ typedef struct mg_resume_request
 	mg_resume_step step;
 	char		founder[MG_NAME_BYTES_MAX];
 	char		address[MG_ADDRESS_BYTES_MAX];	/* of the founder */
+	bool		is_check;		/* it never gets beyond ASK; this is not sent */
 } mg_resume_request;
 
 typedef struct mg_resume_node
@@ -78,6 +80,7 @@ typedef enum mg_resume_result
 	MG_RESUME_PENDING = 0,
 	MG_RESUME_DONE,				/* this node has a leader, or follows a founder that is one */
 	MG_RESUME_RUNNING,			/* its cluster runs at "address", and it only has to join */
+	MG_RESUME_READY,			/* only for a check: a call would start the cluster */
 	MG_RESUME_REFUSED			/* see "problem" and "hint" */
 } mg_resume_result;
 
@@ -107,7 +110,21 @@ extern void mg_resume_note_view(mg_resume *r, const mg_view *view);
 
 /* Starts a call.  It also asks "addresses", a list as for MG_IN_JOIN. */
 extern void mg_resume_begin(mg_resume *r, const mg_node *node, const char *addresses);
+extern void mg_resume_begin_check(mg_resume *r, const mg_node *node, const char *addresses);
 extern void mg_resume_cancel(mg_resume *r);
+
+/*
+ * These three evaluate the answers to a check.  Call them after the tick that has ended it, and
+ * before its messages are sent.
+ *
+ * If all data voters have answered and all have diverged, only a forced bootstrap can start the
+ * cluster, even if they still have a leader.  The first function then returns the most advanced of
+ * them, and otherwise NULL.  The second returns the name of a data voter that has not answered, or
+ * NULL.  The third returns true if two nodes have answered under one name.
+ */
+extern const mg_resume_report *mg_resume_last_resort(const mg_resume *r);
+extern const char *mg_resume_silent_voter(const mg_resume *r);
+extern bool mg_resume_has_met_copy(const mg_resume *r);
 
 /* Takes the bytes of an MG_FX_DIRECT from member 0.  Invalid ones are ignored. */
 extern void mg_resume_receive(mg_resume *r, const void *bytes, size_t len);

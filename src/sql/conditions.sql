@@ -26,7 +26,7 @@ COMMENT ON COLUMN mgrepl.conditions.detail IS 'the evidence for it';
 COMMENT ON COLUMN mgrepl.conditions.why IS 'why it matters';
 COMMENT ON COLUMN mgrepl.conditions.remedy IS 'recommended action';
 COMMENT ON COLUMN mgrepl.conditions.command IS
-'SQL statement or mgreplctl command that performs the remedy on that node';
+'SQL statement or mgreplctl command for that node; mgreplctl doctor checks whether it can run now';
 GRANT SELECT ON mgrepl.conditions TO PUBLIC;
 
 CREATE FUNCTION mgrepl.condition_type_rows(OUT condition text, OUT scope text, OUT forbids text[],
@@ -36,6 +36,16 @@ LANGUAGE C STABLE PARALLEL UNSAFE
 AS 'MODULE_PATHNAME', 'mgrepl_condition_type_rows';
 COMMENT ON FUNCTION mgrepl.condition_type_rows() IS
 'internal: all conditions that a node can have, as the manual lists them';
+
+CREATE FUNCTION mgrepl.plan_steps(OUT node text, OUT finding text, OUT stage text,
+    OUT command text, OUT loss text, OUT error text, OUT hint text)
+RETURNS SETOF record
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_plan_steps';
+REVOKE ALL ON FUNCTION mgrepl.plan_steps() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION mgrepl.plan_steps() TO pg_monitor, mgrepl_admin;
+COMMENT ON FUNCTION mgrepl.plan_steps() IS
+'internal, for mgreplctl doctor: the commands of the conditions; error is null if one can run now';
 
 -- Backup chains ---------------------------------------------------------------
 

@@ -78,4 +78,23 @@ AS 'MODULE_PATHNAME', 'mgrepl_check_donors';
 REVOKE ALL ON FUNCTION mgrepl.check_donors() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION mgrepl.check_donors() TO pg_monitor, mgrepl_admin;
 COMMENT ON FUNCTION mgrepl.check_donors() IS
-'connects to each other member with mgrepl.sst_conninfo, as a state transfer would; error is null on success';
+'makes the checks of a state transfer from each other member, and copies nothing; error is null on success';
+
+CREATE FUNCTION mgrepl.check_donor(sql_address text) RETURNS TABLE (error text, hint text)
+LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_check_donor';
+REVOKE ALL ON FUNCTION mgrepl.check_donor(text) FROM PUBLIC;
+COMMENT ON FUNCTION mgrepl.check_donor(text) IS
+'internal: returns a row if this node could not copy the data of that server';
+
+-- No REVOKE: it checks for superuser or REPLICATION itself.
+CREATE FUNCTION mgrepl.describe_donation(must_serve boolean,
+    OUT gtid text, OUT server_version_num integer, OUT catalog_version integer,
+    OUT block_size integer, OUT wal_segment_size bigint, OUT data_checksums boolean,
+    OUT "collate" text, OUT ctype text, OUT locale_provider text, OUT collation_version text,
+    OUT data_bytes bigint, OUT tablespaces jsonb, OUT extension_version text)
+RETURNS record
+LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_describe_donation';
+COMMENT ON FUNCTION mgrepl.describe_donation(boolean) IS
+'internal: the result of mgrepl.donate(), without a GTID and without becoming a donor';

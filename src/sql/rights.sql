@@ -27,7 +27,7 @@ BEGIN
                   'activity_list', 'admission_cluster', 'admission_list', 'adopt_position', 'bootstrap', 'capture_row', 'desync', 'expel',
                   'enable_commit_tokens', 'forget_local_changes', 'check_configuration', 'check_donors', 'forget_member',
                   'clear_damage', 'remove_vote', 'restart_server', 'self_test',
-                  'check_members', 'check_start', 'hba_overlaps',
+                  'check_donor', 'check_members', 'check_start', 'hba_overlaps', 'plan_steps',
                   'fact_rows', 'facts', 'gcache_freeze', 'gcache_unfreeze', 'install_capture', 'invite', 'join', 'known_keys', 'leave',
                   'request_turn', 'take_turn_to_expel',
                   'await_fact', 'next_key', 'password_create', 'rotate_key_step', 'rotate_password', 'secret_facts',

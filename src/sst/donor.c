@@ -277,8 +277,8 @@ enum
 	COL_PROVIDER, COL_BYTES, COL_EXTENSION, COL_ORIGINS, COL_PREPARED, COL_ENCODING, COL_TS_OID, COL_TS_LOCATION, COL_TS_BYTES
 };
 
-static const char donate_sql[] =
-	"WITH d AS MATERIALIZED (SELECT * FROM mgrepl.donate($1))"
+/* This follows the definition of "d", which is one row as from mgrepl.donate(). */
+static const char donation_sql[] =
 	" SELECT d.gtid, d.server_version_num, d.catalog_version, d.block_size, d.wal_segment_size,"
 	" d.\"collate\", d.ctype, d.locale_provider, d.data_bytes, d.extension_version,"
 	" (SELECT count(*) FROM pg_catalog.pg_replication_origin WHERE roname !~ '^mgrepl_(branch|db|format)_'),"
@@ -294,13 +294,18 @@ take_text(PGresult *r, int column, char *to, size_t cap)
 	(void) snprintf(to, cap, "%s", PQgetvalue(r, 0, column));
 }
 
-bool
-mg_donor_ask(PGconn *conn, const char *joiner, const char *hint, mg_donation *d, mg_trouble *trouble)
+static bool
+fetch_donation(PGconn *conn, const char *function, const char *argument, const char *hint,
+			   mg_donation *d, mg_trouble *trouble)
 {
-	PGresult   *r = mg_donor_query(conn, donate_sql, joiner, hint, trouble);
-	bool		good = r != NULL;
+	char		sql[sizeof(donation_sql) + 128];
+	PGresult   *r;
+	bool		good = true;
 
-	if (!good)
+	(void) snprintf(sql, sizeof(sql), "WITH d AS MATERIALIZED (SELECT * FROM mgrepl.%s($1))%s",
+					function, donation_sql);
+	r = mg_donor_query(conn, sql, argument, hint, trouble);
+	if (r == NULL)
 		return false;
 	memset(d, 0, sizeof(*d));
 	take_text(r, COL_GTID, d->gtid, sizeof(d->gtid));
@@ -336,6 +341,19 @@ mg_donor_ask(PGconn *conn, const char *joiner, const char *hint, mg_donation *d,
 	}
 	PQclear(r);
 	return good;
+}
+
+bool
+mg_donor_ask(PGconn *conn, const char *joiner, const char *hint, mg_donation *d, mg_trouble *trouble)
+{
+	return fetch_donation(conn, "donate", joiner, hint, d, trouble);
+}
+
+bool
+mg_donor_describe(PGconn *conn, bool must_serve, mg_donation *d, mg_trouble *trouble)
+{
+	return fetch_donation(conn, "describe_donation", must_serve ? "true" : "false",
+						  "See the donor's server log.", d, trouble);
 }
 
 /* ---- room ---- */

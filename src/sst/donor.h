@@ -110,6 +110,12 @@ typedef struct mg_donation
 /* Makes it a donor for the node of this name. */
 extern bool mg_donor_ask(PGconn *conn, const char *joiner, const char *hint, mg_donation *donation, mg_trouble *trouble);
 
+/*
+ * Gets the same description, except for the GTID, and makes it no donor.  With `must_serve`, it
+ * must be willing to donate now.  The SQL objects of release 1.6 fail with SQLSTATE 42883.
+ */
+extern bool mg_donor_describe(PGconn *conn, bool must_serve, mg_donation *donation, mg_trouble *trouble);
+
 /* Needs of room, by file system.  To begin with n is 0. */
 typedef struct mg_room
 {

@@ -309,6 +309,16 @@ sub _wrap
 	return sub { delete $op->{wrappers}{$i}{ $program[0] } };
 }
 
+# Every new process of the server reads this file, so it cannot restart without it either.
+sub _break_logins
+{
+	my ($op, $i) = @_;
+	my $map = $op->dir($i) . '/global/pg_filenode.map';
+
+	rename $map, "$map.away" or return;
+	return sub { rename "$map.away", $map };
+}
+
 # All nodes share the library, and the one that restarts notices first.
 sub _remove_library
 {
@@ -587,6 +597,7 @@ our %all = (
 	paused_postmaster => {
 		raises => ['postmaster_silent'],
 		cause => sub { my ($op, $i) = @_; return $op->suspend($i, $op->postmaster($i) // ()) } },
+	failing_logins => { alone => 1, raises => ['logins_fail'], cause => \&_break_logins },
 	paused_provider => { raises => ['provider_stalled'], cause => _suspend(qr/mgrepl provider/) },
 	paused_appliers =>
 	  { raises => [qw(commits_blocked lagging)], cause => _suspend(qr/mgrepl applier/) },

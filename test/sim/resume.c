@@ -104,6 +104,24 @@ call(world *w, const sim_host *caller, bool accepts_loss)
 	return founded;
 }
 
+/* Runs a check, as mgreplctl doctor does.  No node may take a step for it. */
+static mg_resume_result
+check(world *w, const sim_host *caller)
+{
+	mg_resume  *r = &w->resumes[caller->index];
+	int64_t		until = w->now + RESUME_US;
+
+	mg_resume_begin_check(r, caller->node, "");
+	while (r->result == MG_RESUME_PENDING)
+		for (int i = 0; i < w->n; i++)
+		{
+			if (tick(w, &w->hosts[i]) != MG_RESUME_ASK || w->now > until)
+				sim_fail(w, "a check for resuming takes a step, or does not end");
+			fault_run_for(w, MG_RESUME_TICK_US / w->n);
+		}
+	return r->result;
+}
+
 static void
 lose_log(sim_host *h, lost_logs *lost)
 {
@@ -199,9 +217,13 @@ resume_scene(world *w)
 		if (h != late)
 			host_start(w, h);
 	}
+	if (mg_mix64(w->seed + 2) % 4 == 0 && check(w, caller) != MG_RESUME_REFUSED)
+		sim_fail(w, "a check lets the cluster resume without %s", late->name);
 	if (percent(w, 30) && call(w, caller, false) != 0)
 		sim_fail(w, "the cluster resumes without %s", late->name);
 	host_start(w, late);
+	if (mg_mix64(w->seed + 2) % 4 == 1)
+		(void) check(w, caller);
 	accepts_loss = lost.weight * 2 > total && survive_lost_logs(w, caller, &lost);
 	if (call(w, caller, accepts_loss) != 1)
 		sim_fail(w, "the cluster does not resume once: %s", w->resumes[caller->index].problem);

@@ -2,9 +2,9 @@
  * cli/inspect/doctor.c - finds what is set up so that it will hurt one day.
  *
  * The nodes report most of it themselves, in mgrepl.conditions and mgrepl.advice.  This
- * program also tests whether their addresses are reachable, and has each node test the
- * credentials that it would use for a state transfer.  It compares type OIDs itself, so that this
- * works with the SQL objects of release 1.3 too.
+ * program also tests whether their addresses are reachable, and has each node make the checks of a
+ * state transfer.  It compares type OIDs itself, so that this works with the SQL objects of release
+ * 1.3 too.  The commands that follow from the conditions come last, as one plan (plan.h).
  */
 #include "cli/command.h"
 
@@ -16,11 +16,11 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "cli/inspect/plan.h"
 #include "cli/supervisor.h"
 #include "core/address.h"
 
 #define REACH_MS	2000
-#define REACH_S		"2"
 
 static int	n_findings = 0;
 
@@ -75,10 +75,7 @@ try_port(const char *host, const char *port)
 static const char *
 try_server(const char *host, const char *port)
 {
-	const char *const keywords[] = {"host", "port", "connect_timeout", NULL};
-	const char *const values[] = {host, port, REACH_S, NULL};
-
-	return PQpingParams(keywords, values, 0) == PQPING_NO_RESPONSE ? "no answer" : NULL;
+	return cli_server_answers(host, port) ? NULL : "no answer";
 }
 
 /* What is local to the nodes says nothing about a tool that is elsewhere. */
@@ -121,21 +118,21 @@ try_members(PGconn *conn)
 	return members != NULL;
 }
 
-/* The columns are: node, finding, why, remedy, command, and whether it is a fault. */
+/* The columns are: node, finding, why, remedy, and whether it is a fault. */
 static const char conditions_sql[] =
 "SELECT coalesce(node, 'cluster'),"
 " pg_catalog.concat(finding, ' in database ' || pg_catalog.quote_ident(database), ': ' || detail),"
-" why || ' (condition ' || condition || ')', remedy, command, is_fault FROM mgrepl.conditions";
+" why || ' (condition ' || condition || ')', remedy, is_fault FROM mgrepl.conditions";
 
 /* The SQL objects of earlier releases lack that view, and show only the state. */
 static const char state_sql[] =
 "SELECT node_name, pg_catalog.concat('it is ', node_state, ': ' || node_state_reason),"
-" 'it serves no clients of the cluster', 'See the hint in its server log.', NULL, true"
+" 'it serves no clients of the cluster', 'See the hint in its server log.', true"
 " FROM mgrepl.stat_node WHERE node_state NOT IN ('SYNCED', 'DONOR')";
 
 static const char member_health_sql[] =
 "SELECT name, 'it is ' || condition, 'the cluster tolerates fewer failures without it',"
-" 'Start that node, or run mgreplctl status on it.', NULL, true"
+" 'Start that node, or run mgreplctl status on it.', true"
 " FROM mgrepl.member_health WHERE condition <> 'ok'";
 
 static bool
@@ -147,12 +144,10 @@ tell_conditions(PGconn *conn, const char *sql)
 	{
 		const char *node = PQgetvalue(rows, i, 0);
 
-		if (*PQgetvalue(rows, i, 5) != 't')
+		if (*PQgetvalue(rows, i, 4) != 't')
 			cli_say("note on %s: %s", node, PQgetvalue(rows, i, 1));
 		else
 			tell(node, PQgetvalue(rows, i, 1), PQgetvalue(rows, i, 2), PQgetvalue(rows, i, 3));
-		if (!PQgetisnull(rows, i, 4))
-			printf("  run on %s: %s\n", node, PQgetvalue(rows, i, 4));
 	}
 	PQclear(rows);
 	return rows != NULL;
@@ -566,21 +561,31 @@ run_doctor(cli_target *target, const char *const *args)
 	bool		good;
 	bool		out;
 	bool		has_health;
-	bool		has_conditions;
+	bool		has_conditions = false;
+	cli_plan   *plan = NULL;
 
 	if (conn == NULL)
+	{
+		cli_hint("mgreplctl doctor on another node also reports the conditions of this one.");
 		return CLI_NO_SERVER;
+	}
 	has_health = cli_has_health(conn);
 	good = tell_nodes(conn, has_health, &has_conditions, &out) && tell_branch(conn) &&
 		(out || take_advice(conn, has_conditions)) && (out || !has_health || visit_members(conn)) &&
 		(!cli_sees_groups(conn) || tell_sick_groups(conn)) &&
 		try_members(conn) && try_node_address(conn) && try_cluster_address(conn) &&
 		cli_value(conn, "SELECT greatest(count(*), 1) FROM mgrepl.members", NULL, n_nodes, sizeof(n_nodes));
+
+	/* The plan does not depend on the findings, so it is also made if one of those has failed. */
+	if (has_conditions && PQstatus(conn) == CONNECTION_OK && (plan = cli_plan_make(conn)) == NULL)
+		good = false;
 	if (good)
 	{
 		note_chains(conn);
 		check_unit(conn);
 	}
+	if (plan != NULL)
+		cli_plan_print(plan);
 	PQfinish(conn);
 	if (!good)
 		return CLI_FAILED;
@@ -594,6 +599,7 @@ const cli_command cli_doctor_command = {
 	"[CONNECTION]",
 	"Queries all members through the node that it is connected to, and tests whether their "
 	"addresses are reachable from here. It also works on a node that has not joined yet. "
+	"It ends with a plan: the commands whose checks pass now, in order, each with its node. "
 	"Requires membership in pg_monitor or mgrepl_admin.",
 	.options = cli_connection_options,
 	.run = run_doctor

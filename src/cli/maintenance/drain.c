@@ -151,6 +151,12 @@ cli_is_drained(PGconn *conn, bool *result)
 }
 
 bool
+cli_check_undrain(PGconn *conn)
+{
+	return cli_check_drain(conn) && cli_check_no_command(conn);
+}
+
+bool
 cli_undrain_node(PGconn *conn)
 {
 	bool		was_drained;
@@ -256,7 +262,7 @@ run_undrain(cli_target *target, const char *const *args)
 	cli_catch_signals();
 	if ((args[0] == NULL && !cli_member_is_local(conn) &&
 		 !cli_no_problem(cli_query(conn, wrong_node, 0, NULL))) ||
-		!cli_check_drain(conn) || !cli_check_no_command(conn))
+		!cli_check_undrain(conn))
 		code = CLI_REFUSED;
 	else if (!cli_undrain_node(conn))
 		code = CLI_FAILED;

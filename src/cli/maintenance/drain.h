@@ -19,6 +19,9 @@ extern bool cli_drain_node(PGconn *conn, int timeout_s);
 
 extern bool cli_is_drained(PGconn *conn, bool *result);
 
+/* The checks of mgreplctl undrain */
+extern bool cli_check_undrain(PGconn *conn);
+
 /* Admits clients again, and ends the turn if this node has it. */
 extern bool cli_undrain_node(PGconn *conn);
 

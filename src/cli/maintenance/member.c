@@ -127,6 +127,12 @@ accept_attempt(PGconn *conn, const char *name)
 	return NULL;
 }
 
+PGconn *
+cli_member_open(PGconn *first, const char *host, const char *port, const char *name)
+{
+	return accept_attempt(cli_connect_alike(first, host, port), name);
+}
+
 /*
  * Will the session's address still lead to its node when that is drained?  That is certain only if
  * the server has accepted the connection on the same address.

@@ -28,6 +28,9 @@ extern int	cli_member_connect(const cli_target *target, const char *name, PGconn
 /* The same through an existing session, which stays open. */
 extern int	cli_member_reach(PGconn *entry, const char *name, PGconn **conn);
 
+/* Connects to that node at a known address, with the options of any other connection. */
+extern PGconn *cli_member_open(PGconn *first, const char *host, const char *port, const char *name);
+
 /* Replaces *conn by a new session on the same node, as soon as its server accepts one. */
 extern bool cli_member_reconnect(PGconn **conn, int timeout_s);
 

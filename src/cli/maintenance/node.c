@@ -8,6 +8,7 @@
 #include <poll.h>
 #include <string.h>
 
+#include "cli/maintenance/rebuild.h"
 #include "cli/waits.h"
 #include "host/os/clock.h"
 
@@ -51,22 +52,32 @@ tell(const cli_target *target, const char *sql, const char *state)
 }
 
 static bool force;
+static bool rebuild_others;
 
 static int
 run_bootstrap(cli_target *target, const char *const *args)
 {
+	if (rebuild_others && !force)
+	{
+		cli_error("--rebuild-others requires --force");
+		return cli_usage();
+	}
 	cli_catch_signals();
+	if (rebuild_others)
+		return cli_rebuild_others(target);
 	return tell(target, force ? "SELECT mgrepl.bootstrap(force => true)" : "SELECT mgrepl.bootstrap()", "SYNCED");
 }
 
 const cli_command cli_bootstrap_command = {
 	"bootstrap", "makes a node the first member of its cluster",
-	"[--force] [CONNECTION]",
+	"[--force [--rebuild-others]] [CONNECTION]",
 	"Run it on the first node, before the others join. Members that restart find each other "
 	"automatically.",
 	.options = CLI_OPTIONS(
 		{"force", 0, "abandon the previous members and any data that only they hold; on a member, "
 			"this closes the old cluster; use it when a majority is permanently lost",.flag = &force},
+		{"rebuild-others", 0, "if all nodes are INCONSISTENT: also replace the data of the others "
+			"by a copy of this node's",.flag = &rebuild_others},
 		{.include = cli_connection_options}),
 	.run = run_bootstrap
 };

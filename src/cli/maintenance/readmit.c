@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "cli/command.h"
-#include "cli/maintenance/member.h"
+#include "cli/maintenance/readmit.h"
 #include "cli/waits.h"
 #include "core/wire.h"
 
@@ -131,12 +131,41 @@ advise_manual_step(const readmission *r)
 	PQfreemem(literal);
 }
 
+static bool
+check_voters(readmission *r)
+{
+	return connect_to_voters(r) && send_key(r, r->own, true) && send_key_to_voters(r, true);
+}
+
+static void
+close_voters(readmission *r)
+{
+	for (int i = 0; i < r->n_voters; i++)
+		PQfinish(r->voters[i]);
+}
+
+/* If no voter can be reached, none learns the key, and the command fails. */
+bool
+cli_check_readmit(PGconn *conn)
+{
+	readmission r = {.own = conn};
+	bool		good = check_voters(&r);
+
+	if (good && r.n_voters == 0 && r.n_missing > 0)
+	{
+		advise_manual_step(&r);
+		good = false;
+	}
+	close_voters(&r);
+	return good;
+}
+
 static int
 readmit(readmission *r)
 {
 	bool		is_active;
 
-	if (!connect_to_voters(r) || !send_key(r, r->own, true) || !send_key_to_voters(r, true))
+	if (!check_voters(r))
 		return CLI_REFUSED;
 	if (!send_key_to_voters(r, false))
 		return CLI_FAILED;
@@ -165,8 +194,7 @@ run_readmit(cli_target *target, const char *const *args)
 
 	if (code == CLI_DONE)
 		code = readmit(&r);
-	for (int i = 0; i < r.n_voters; i++)
-		PQfinish(r.voters[i]);
+	close_voters(&r);
 	PQfinish(r.own);
 	return code;
 }

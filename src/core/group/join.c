@@ -159,7 +159,11 @@ mg_on_join_reply(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 		return;
 	if (kind == 1)
 	{
-		if (mg_address_is_valid(address) && mg_peer_of_address(node, address) < 0)
+		int			known_peer = mg_peer_of_address(node, address);
+
+		if (known_peer >= 0)
+			node->peers[known_peer].only_addressed = false; /* the next tick asks there */
+		else if (mg_address_is_valid(address))
 		{
 			int			l = mg_peer_add(node, MG_PEER_SEED, address);
 
@@ -384,7 +388,8 @@ mg_join_tick(mg_node *node)
 		{
 			node->last_join_us = node->now_us;
 			for (int i = 0; i < node->n_peers; i++)
-				if (node->peers[i].kind != MG_PEER_NONE)
+				if (node->peers[i].kind != MG_PEER_NONE &&
+					!(node->peers[i].kind == MG_PEER_GONE && node->peers[i].only_addressed))
 					mg_put_join_request(node, i);
 		}
 		if (node->again)

@@ -58,12 +58,14 @@ mg_direct_receive(mg_node *node, int i, mg_reader *r)
 
 /*
  * The message has a frame of its own, which is no sign of a member's life.  It uses an existing
- * link if possible, because each request to join from that address would close a new one.
+ * link if possible, because each request to join from that address would close a new one.  A
+ * node does not ask for admission on a new link, or a mere question would make it join.
  */
 void
 mg_addressed_input(mg_node *node, const char *address, const void *bytes, size_t len)
 {
 	int			i = mg_peer_of_address(node, address);
+	bool		is_new = i < 0;
 	size_t		start;
 
 	MG_ASSERT(mg_address_is_valid(address));
@@ -71,6 +73,7 @@ mg_addressed_input(mg_node *node, const char *address, const void *bytes, size_t
 		i = mg_peer_for_notice(node, address);
 	if (i < 0)
 		return;
+	node->peers[i].only_addressed |= is_new;
 	mg_send_frames(node);
 	start = mg_msg_peer(node, i, MG_MSG_ADDRESSED);
 	mg_buf_put(&node->peers[i].out, node->uuid.bytes, sizeof(node->uuid.bytes));

@@ -1,6 +1,5 @@
 /*
- * pg/admin/donor_check.c - mgrepl.check_donors(): tests whether this node could start a state
- * transfer from each other member.
+ * pg/admin/donor_check.c - see donor_check.h.  Also mgrepl.check_donors() and check_donor().
  *
  * It connects exactly as the joiner does, but does not call mgrepl.donate(), so no member changes
  * its state.  Each connection attempt and query has the joiner's time limit.
@@ -16,14 +15,17 @@
 #include "utils/builtins.h"
 
 #include "host/os/program.h"
+#include "pg/admin/donor_check.h"
 #include "pg/admin/health.h"
 #include "pg/condition/gate.h"
 #include "pg/node/error.h"
+#include "pg/sst/own_fit.h"
 #include "pg/sst/sst.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
 
+PG_FUNCTION_INFO_V1(mgrepl_check_donor);
 PG_FUNCTION_INFO_V1(mgrepl_check_donors);
 
 /* Returns false instead of raising an error, so that the caller closes its connection. */
@@ -56,19 +58,80 @@ may_donate(PGconn *conn, mg_trouble *trouble)
 	return good;
 }
 
+/* Could this server take a copy of the donor's files?  A donor of release 1.6 cannot tell. */
 static bool
-check_donor(const char *sql_address, mg_trouble *trouble)
+files_would_fit(PGconn *conn, bool must_serve, mg_trouble *trouble)
 {
-	PGconn	   *conn = mgrepl_sst_connect(sql_address, false, trouble);
-	bool		good = conn != NULL && may_donate(conn, trouble);
+	mg_donation *data = palloc(sizeof(mg_donation));
+	mg_here		here = mgrepl_fit_here();
+	char		why[MAXPGPATH * 2];
+	bool		good;
+
+	here.is_server = false;		/* a session must not keep the donor's libraries loaded */
+	if (!mgrepl_swap_possible(why, sizeof(why)))
+		good = mg_trouble_is(trouble, MGREPL_SWAP_HINT, "%s", why);
+	else if (!mg_donor_describe(conn, must_serve, data, trouble))
+		good = strcmp(trouble->state, "42883") == 0;
+	else
+		good = mg_fit_donor(conn, data, &here, trouble) &&
+			mgrepl_sst_would_have_room(data, trouble);
+	pfree(data);
+	return good;
+}
+
+static bool
+may_replicate(const char *sql_address, mg_trouble *trouble)
+{
+	PGconn	   *conn = mgrepl_sst_connect(sql_address, true, trouble);
 
 	PQfinish(conn);
-	if (!good || strcmp(mgrepl_sst_method, MGREPL_SST_METHOD_BASEBACKUP) != 0)
-		return good;
-	conn = mgrepl_sst_connect(sql_address, true, trouble);
-	good = conn != NULL;
-	PQfinish(conn);
+	return conn != NULL;
+}
+
+bool
+mgrepl_donor_check(const char *sql_address, bool must_serve, mg_trouble *trouble)
+{
+	mg_wait_function previous = mg_wait;
+	PGconn	   *volatile conn = NULL;
+	volatile bool good = false;
+
+	if (!mgrepl_sst_volumes_allow_copy(false, trouble))
+		return false;
+	mg_wait = wait_unless_canceled;
+	PG_TRY();
+	{
+		conn = mgrepl_sst_connect(sql_address, false, trouble);
+		good = conn != NULL && may_donate(conn, trouble) &&
+			(strcmp(mgrepl_sst_method, MGREPL_SST_METHOD_BASEBACKUP) != 0 ||
+			 may_replicate(sql_address, trouble)) &&
+			(mgrepl_sst_is_logical() || files_would_fit(conn, must_serve, trouble));
+	}
+	PG_FINALLY();
+	{
+		PQfinish(conn);
+		mg_wait = previous;
+	}
+	PG_END_TRY();
+	CHECK_FOR_INTERRUPTS();
 	return good;
+}
+
+Datum
+mgrepl_check_donor(PG_FUNCTION_ARGS)
+{
+	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
+	mg_trouble	trouble = {0};
+
+	mgrepl_require_loaded();
+	InitMaterializedSRF(fcinfo, 0);
+	if (!mgrepl_donor_check(text_to_cstring(PG_GETARG_TEXT_PP(0)), false, &trouble))
+	{
+		Datum		values[] = {CStringGetTextDatum(trouble.error), CStringGetTextDatum(trouble.hint)};
+		bool		nulls[] = {false, false};
+
+		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
+	}
+	return (Datum) 0;
 }
 
 Datum
@@ -85,7 +148,6 @@ mgrepl_check_donors(PG_FUNCTION_ARGS)
 	rows = mgrepl_health_members(&n);
 	for (const MgMemberHealth *row = rows; row < rows + n; row++)
 	{
-		mg_wait_function previous = mg_wait;
 		mg_trouble	trouble = {0};
 		Datum		values[3];
 		bool		nulls[3] = {false};
@@ -93,11 +155,7 @@ mgrepl_check_donors(PG_FUNCTION_ARGS)
 		if (row->member.self || row->absent_since != 0 ||
 			!mgrepl_member_may(&row->member, MG_SERVE_DONATING))
 			continue;
-		mg_wait = wait_unless_canceled;
-		nulls[1] = nulls[2] = mgrepl_sst_volumes_allow_copy(false, &trouble) &&
-			check_donor(row->member.sql_address, &trouble);
-		mg_wait = previous;
-		CHECK_FOR_INTERRUPTS();
+		nulls[1] = nulls[2] = mgrepl_donor_check(row->member.sql_address, false, &trouble);
 		values[0] = CStringGetTextDatum(row->member.name);
 		values[1] = CStringGetTextDatum(trouble.error);
 		values[2] = CStringGetTextDatum(trouble.hint);

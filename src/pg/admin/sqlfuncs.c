@@ -39,6 +39,7 @@
 #include "pg/admin/condition_view.h"
 #include "pg/admin/health.h"
 #include "pg/admin/own_key.h"
+#include "pg/admin/sqlfuncs.h"
 #include "pg/capture/install.h"
 #include "pg/condition/gate.h"
 #include "pg/condition/store.h"
@@ -133,6 +134,22 @@ command_wait(void)
 	pg_read_barrier();
 }
 
+static void
+refuse_second_command(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_IN_USE),
+			 errmsg("another cluster command is in progress"),
+			 errhint("Try again after that command has finished.")));
+}
+
+void
+mgrepl_command_check_idle(void)
+{
+	if (pg_atomic_read_u32(&mgrepl_shared->command.stage) != STAGE_FREE)
+		refuse_second_command();
+}
+
 /*
  * Asks the provider and waits for its answer.  A refusal is reported at "elevel" with the
  * provider's words; below ERROR, the result is then false.
@@ -164,10 +181,7 @@ command_try(MgCommandKind kind, const char *argument, int elevel)
 				 errmsg("the cluster address is too long"),
 				 errdetail("At most %d bytes are allowed.", (int) sizeof(command->argument) - 1)));
 	if (!pg_atomic_compare_exchange_u32(&command->stage, &expected, STAGE_FILLING))
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_IN_USE),
-				 errmsg("another cluster command is in progress"),
-				 errhint("Try again after that command has finished.")));
+		refuse_second_command();
 
 	command->kind = kind;
 	strlcpy(command->argument, argument, sizeof(command->argument));
@@ -447,19 +461,34 @@ leave_closed_cluster(void)
 	}
 }
 
-/* Where the data does not belong to a cluster it is replaced: nothing to capture. */
+/* Returns the addresses to join.  Data that belongs to no cluster is replaced, and needs no capture. */
+static char *
+prepare_join(char *address)
+{
+	char	   *list;
+
+	if (!mgrepl_clustered())
+		mgrepl_guc_check_own_address(ERROR);
+	list = where_to(address != NULL ? address : default_address(), NULL);
+	if (mgrepl_clustered())
+		mgrepl_adopt_require_capture();
+	mgrepl_guc_check_hosts(list);
+	return list;
+}
+
+void
+mgrepl_command_check_join(char *address)
+{
+	(void) prepare_join(address);
+}
+
 static Datum
 join(PG_FUNCTION_ARGS)
 {
 	char	   *list;
 
 	command_prepare("mgrepl.join()");
-	if (!mgrepl_clustered())
-		mgrepl_guc_check_own_address(ERROR);
-	list = where_to(PG_ARGISNULL(0) ? default_address() : text_to_cstring(PG_GETARG_TEXT_PP(0)), NULL);
-	if (mgrepl_clustered())
-		mgrepl_adopt_require_capture();
-	mgrepl_guc_check_hosts(list);
+	list = prepare_join(PG_ARGISNULL(0) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(0)));
 
 	/* A member of a superseded branch would otherwise stay with that branch's primary component. */
 	if (!PG_ARGISNULL(0) && mgrepl_condition_is_raised(MG_COND_OTHER_BRANCH))
@@ -520,6 +549,37 @@ require_donor(const char *list, bool takes_turn)
 	mgrepl_run_end(&run);
 }
 
+static bool
+is_member_behind(void)
+{
+	return mgrepl_node_state() == MG_NODE_JOINED &&
+		pg_atomic_read_u64(&mgrepl_shared->apply_failed) == 0;
+}
+
+bool
+mgrepl_command_rebuilds_member(void)
+{
+	return is_member_behind() || is_active_member();
+}
+
+void
+mgrepl_command_check_rebuild(char *address)
+{
+	const char *list = address != NULL ? where_to(address, NULL) : "";
+	MgTurnRefusal refusal = {0};
+
+	require_replacing_method();
+	if (mgrepl_command_rebuilds_member())
+		require_donor(list, is_active_member());
+	if (is_active_member())
+		refusal = mgrepl_turn_check(MG_TURN_REBUILD);
+	if (refusal.code != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot rebuild this node now: %s", refusal.reason),
+				 errhint("%s", refusal.hint)));
+}
+
 /*
  * A member first leaves in its turn.  Its vote stays, and passes to the rebuilt node.  One that has
  * not caught up serves no clients and takes no turn, but it too leaves only if a majority remains.
@@ -539,8 +599,7 @@ rebuild(PG_FUNCTION_ARGS)
 		command_run(MG_COMMAND_REBUILD, where_to(address, leave_closed_cluster));
 		PG_RETURN_VOID();
 	}
-	is_behind = mgrepl_node_state() == MG_NODE_JOINED &&
-		pg_atomic_read_u64(&mgrepl_shared->apply_failed) == 0;
+	is_behind = is_member_behind();
 	is_member = is_behind || is_active_member();
 	list = address[0] == '\0' || (is_member && PG_ARGISNULL(0)) ? "" : where_to(address, NULL);
 	if (is_member)

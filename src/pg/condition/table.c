@@ -37,6 +37,18 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.clears = "when the postmaster accepts a connection",
 		.remedy = "Check the state of that process, and the load of its machine.",
 	},
+	[MG_COND_LOGINS_FAIL] = {
+		.code = "logins_fail",
+		.forbids = MG_SERVE_BALANCERS | MG_SERVE_DONATING | MG_SERVE_WORK,
+		.keeps_sessions = true,
+		.finding = "it cannot start new sessions",
+		.health_text = "logins fail",
+		.consequence = "every login to that server fails, including those of state transfers",
+		.clears = "when a test login succeeds",
+		.remedy = "Correct the cause. If a shared memory segment is missing, set RemoveIPC=no in "
+			"logind.conf, and restart that server with systemctl or pg_ctl; mgreplctl restart "
+			"needs a login.",
+	},
 	[MG_COND_DRAINED] = {
 		.code = "drained",
 		.forbids = MG_SERVE_BALANCERS | MG_SERVE_WORK,

@@ -36,6 +36,7 @@ typedef enum MgCondition
 	/* The server takes no new sessions. */
 	MG_COND_STOPPING = 0,
 	MG_COND_POSTMASTER_SILENT,
+	MG_COND_LOGINS_FAIL,
 	MG_COND_DRAINED,
 	MG_COND_CONNECTIONS_FULL,
 

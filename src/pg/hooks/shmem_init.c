@@ -34,6 +34,7 @@
 #include "pg/node/donor.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/shmem.h"
+#include "pg/node/survey.h"
 #include "pg/node/transfer.h"
 #include "pg/node/turn.h"
 #include "pg/nontable/analyze.h"
@@ -85,6 +86,7 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(mgrepl_groups_worker_shmem_size());
 	mgrepl_conflict_shmem_request();
 	RequestAddinShmemSpace(mgrepl_turn_shmem_size());
+	RequestAddinShmemSpace(mgrepl_survey_shmem_size());
 	RequestAddinShmemSpace(mgrepl_conditions_shmem_size());
 	RequestAddinShmemSpace(mgrepl_chain_shmem_size());
 	RequestAddinShmemSpace(mgrepl_health_shmem_size());
@@ -246,6 +248,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_groups_worker_shmem_init();
 	mgrepl_conflict_shmem_init();
 	mgrepl_turn_shmem_init();
+	mgrepl_survey_shmem_init();
 	mgrepl_conditions_shmem_init();
 	mgrepl_closed_at_start();
 	mgrepl_chain_shmem_init();

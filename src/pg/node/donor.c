@@ -54,6 +54,7 @@
 #define TOLD_WAIT_MS	10000
 
 PG_FUNCTION_INFO_V1(mgrepl_donate);
+PG_FUNCTION_INFO_V1(mgrepl_describe_donation);
 PG_FUNCTION_INFO_V1(mgrepl_desync);
 PG_FUNCTION_INFO_V1(mgrepl_backup_label);
 PG_FUNCTION_INFO_V1(mgrepl_donation_rows);
@@ -589,7 +590,7 @@ set_session(void)
 }
 
 static void
-check_donate(const char *joiner)
+require_joiner_role(void)
 {
 	mgrepl_require_database();
 	if (!superuser() && !has_rolreplication(GetUserId()))
@@ -597,6 +598,30 @@ check_donate(const char *joiner)
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("must be superuser or replication role to call mgrepl.donate()"),
 				 errhint("Grant the attribute with ALTER ROLE ... REPLICATION, or specify another user in the joiner's mgrepl.sst_conninfo.")));
+}
+
+/* Returns the row of mgrepl.donate() without a GTID, and begins no donation. */
+Datum
+mgrepl_describe_donation(PG_FUNCTION_ARGS)
+{
+	TupleDesc	tupdesc;
+	Datum		values[DONATE_COLUMNS] = {0};
+	bool		nulls[DONATE_COLUMNS] = {true};
+	uint64		bytes;
+
+	require_joiner_role();
+	if (PG_GETARG_BOOL(0))
+		mgrepl_node_require(MG_SERVE_DONATING);
+	if (get_call_result_type(fcinfo, NULL, &tupdesc) != TYPEFUNC_COMPOSITE || tupdesc->natts != DONATE_COLUMNS)
+		elog(ERROR, "mgrepl: unexpected result type of mgrepl.describe_donation()");
+	describe(values, nulls, &bytes);
+	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(tupdesc), values, nulls)));
+}
+
+static void
+check_donate(const char *joiner)
+{
+	require_joiner_role();
 	require_own_statement("mgrepl.donate()");
 	if (joiner[0] == '\0' || strlen(joiner) >= MG_NAME_BYTES_MAX)
 		ereport(ERROR,

@@ -6,9 +6,7 @@
  */
 #include "postgres.h"
 
-#include <poll.h>
 #include <signal.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
 #include "access/xact.h"
@@ -33,10 +31,6 @@
 #include "pg/util/compat.h"
 #include "pg/util/own_server.h"
 
-#define PROBE_MS		1000	/* between two test connections */
-#define SILENT_MS		2000
-#define WANTED_MS		120000	/* longer than the interval of a load balancer's checks */
-
 /* The lock of a session is on this part of a database, with its process ID as the OID. */
 #define SESSION_SUBID	0x6472
 
@@ -53,16 +47,6 @@ static int	grace_ms = 5000;
 static int64 drained_us = 0;	/* 0: the server started drained */
 static TimestampTz closing_since = 0;
 static bool is_closable = false;	/* a session that began before the grace period ended */
-
-/* The test connection of the HTTP worker */
-static struct
-{
-	int			fd;				/* -1: there is none */
-	bool		has_sent_eof;
-	int64		next_ms;
-	int64		wanted_until_ms;
-	int64		silent_since_ms;	/* 0: the postmaster has answered */
-}			probe = {.fd = -1};
 
 static void
 assign_drain(int value, void *extra)
@@ -202,53 +186,6 @@ mgrepl_restart_server(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_SYSTEM_ERROR),
 				 errmsg("could not send a signal to the postmaster: %m")));
 	PG_RETURN_VOID();
-}
-
-/* Has the server closed the connection?  It does so silently when a client sends nothing. */
-static bool
-probe_has_ended(void)
-{
-	struct pollfd state = {.fd = probe.fd, .events = POLLIN | POLLOUT};
-
-	if (poll(&state, 1, 0) <= 0)
-		return false;
-	if (!probe.has_sent_eof && (state.revents & POLLOUT) != 0)
-		probe.has_sent_eof = shutdown(probe.fd, SHUT_WR) == 0;
-	return (state.revents & ~POLLOUT) != 0;
-}
-
-static void
-start_probe(int64 now_ms)
-{
-	probe.fd = mgrepl_own_server_connect();
-	probe.has_sent_eof = false;
-	probe.next_ms = now_ms + PROBE_MS;
-
-	/* Only a full backlog continues the silence.  Other errors say nothing about the postmaster. */
-	if (probe.fd < 0 && errno != EAGAIN)
-		probe.silent_since_ms = 0;
-	else if (probe.fd >= 0 || probe.silent_since_ms == 0)
-		probe.silent_since_ms = now_ms;
-}
-
-/* Each connection starts a process, so they are made only while somebody asks for the result. */
-bool
-mgrepl_postmaster_is_silent(bool is_wanted)
-{
-	int64		now_ms = mg_clock_monotonic_us() / 1000;
-
-	if (is_wanted)
-		probe.wanted_until_ms = now_ms + WANTED_MS;
-	if (probe.fd < 0 && now_ms >= probe.next_ms &&
-		(now_ms < probe.wanted_until_ms || probe.silent_since_ms != 0))
-		start_probe(now_ms);
-	if (probe.fd >= 0 && probe_has_ended())
-	{
-		(void) close(probe.fd);
-		probe.fd = -1;
-		probe.silent_since_ms = 0;
-	}
-	return probe.silent_since_ms != 0 && now_ms - probe.silent_since_ms >= SILENT_MS;
 }
 
 /* A smart shutdown signals no worker, but the postmaster notes it for pg_ctl. */

@@ -15,12 +15,6 @@ extern bool mgrepl_is_drained(void);
 extern void mgrepl_drain_start_session(const char *user);
 extern void mgrepl_drain_before_statement(void);
 
-/*
- * In the HTTP worker: advances its test connection to the postmaster, and returns the result.
- * "is_wanted" says that a client has asked, which keeps the test running for a while.
- */
-extern bool mgrepl_postmaster_is_silent(bool is_wanted);
-
 extern bool mgrepl_server_is_stopping(void);
 
 #endif							/* MGREPL_DRAIN_H */

@@ -423,6 +423,24 @@ find_own_location(const mg_donation *data, const mg_tablespace *space, char own[
 	return mgrepl_tablespace_location(atooid(space->oid), own);
 }
 
+/* A new place is on the disk of the location that it replaces. */
+bool
+mgrepl_sst_would_have_room(const mg_donation *data, mg_trouble *trouble)
+{
+	mg_room    *room = palloc0(sizeof(mg_room));
+	bool		good = true;
+
+	for (const mg_tablespace *t = data->tablespaces; good && t < data->tablespaces + data->n_tablespaces; t++)
+	{
+		char		own[MAXPGPATH];
+
+		good = mg_room_add(room, find_own_location(data, t, own) ? own : t->location, t->bytes, trouble);
+	}
+	good = good && mg_room_add(room, DataDir, data->bytes, trouble) && mg_room_is_there(room, trouble);
+	pfree(room);
+	return good;
+}
+
 bool
 mgrepl_sst_find_places(MgSst *sst, MgSwapPlace *places, int *n, mg_trouble *trouble)
 {

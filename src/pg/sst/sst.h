@@ -66,6 +66,9 @@ extern bool mgrepl_sst_donate(MgSst *sst, mg_trouble *trouble);
  */
 extern bool mgrepl_sst_find_places(MgSst *sst, MgSwapPlace *places, int *n, mg_trouble *trouble);
 
+/* Would that function find room for this data?  Creates nothing. */
+extern bool mgrepl_sst_would_have_room(const mg_donation *data, mg_trouble *trouble);
+
 /* For a dump: is there room for it? */
 extern bool mgrepl_sst_has_room(MgSst *sst, mg_trouble *trouble);
 

@@ -290,7 +290,8 @@ entries_movable(const char *prefix, char *why, size_t cap)
 bool
 mgrepl_swap_possible(char *why, size_t cap)
 {
-	static const char *const names[] = {TRIAL "1", TRIAL "2"};
+	/* Sessions can run this beside the joiner, so each process has its own names. */
+	const char *const names[] = {psprintf(TRIAL "%d.1", MyProcPid), psprintf(TRIAL "%d.2", MyProcPid)};
 	char		forbidden[MG_REASON_BYTES_MAX];
 	bool		ok = true;
 

@@ -62,6 +62,9 @@ extern MgSwapPhase mgrepl_swap_phase(void);
 /* False with a reason if the file system cannot exchange two entries at once, or one is a mount point. */
 extern bool mgrepl_swap_possible(char *why, size_t cap);
 
+#define MGREPL_SWAP_HINT "The data directory must be writable and on a file system such as ext4, " \
+	"xfs, btrfs or tmpfs. PostgreSQL's subdirectories must not be mount points."
+
 /* All of these may be called by one process only, and return false with a reason. */
 extern bool mgrepl_swap_begin(const MgSwapPlace *places, int n, char *why, size_t cap);
 

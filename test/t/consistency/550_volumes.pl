@@ -51,6 +51,13 @@ sub recovers
 	return ok($c->wait_sql($i, 'SELECT count(*) FROM events', $rows), $name);
 }
 
+sub wait_plan
+{
+	my ($i, $expected) = @_;
+	return MgCluster::wait_for("doctor on n$i to report $expected", sub {
+		MgCluster::tool('', 'doctor', '-d', $c->node($i)->connstr('postgres'))->{out} =~ $expected }, 30);
+}
+
 sub wait_stalled
 {
 	my ($i) = @_;
@@ -182,6 +189,7 @@ move('old', 2);
 insert();
 $c->start_node(2);
 wait_stalled(2);
+wait_plan(2, qr/^  run on n2: SELECT mgrepl\.rebuild\('gcomm:/m);
 $c->main->sql(2, $c->main->sql(2, q{SELECT command FROM mgrepl.conditions
 	WHERE is_self AND condition = 'volume_unavailable'}));
 recovers(2, 'the command of the condition rebuilds it');
@@ -210,6 +218,10 @@ ok($c->wait_synced(1), 'so it forms a majority with the first node that returns'
 $c->start_node(2);
 $c->wait_synced(2);
 $c->main->wait_sql(3, 'SELECT count(*) FROM mgrepl.check_donors() WHERE error IS NULL', 2);
+
+# With wrong files on the volume, the condition proposes the rebuild.
+system_or_bail('cp', '-a', glob("$dir/2/pg/PG_*"), $_) for glob "$dir/3/pg.mgrepl_*";
+wait_plan(3, qr/^  run on n3: SELECT mgrepl\.rebuild\(\)$/m);
 
 $c->main->sql(3, 'SELECT mgrepl.rebuild()');
 is($c->main->sql(1, 'SELECT count(*) FROM mgrepl.voters'), 3, 'a JOINED node keeps its vote in a rebuild');

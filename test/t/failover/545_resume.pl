@@ -84,8 +84,8 @@ stop(2, 3);
 use_copy($_) for 1, 2;
 start(1, 2);
 has_condition(1, 'identity_lost');
-like(ctl(1, 'doctor'), qr/moved, copied or restored.*run on n1: SELECT mgrepl\.resume\(\)/s,
-	'doctor names the cause and the command');
+like(ctl(1, 'doctor'), qr/moved, copied or restored.*no step for n1 yet: node "n3" does not answer/s,
+	'doctor names the cause, and what the command waits for');
 $c->refuses(1, 'SELECT mgrepl.resume()', '55000', qr/"n3" does not answer/,
 	'a majority does not resume without the last voter');
 start(3);
