@@ -46,6 +46,7 @@
 #include "pg/util/compat.h"
 #include "pg/writeset/circumstances.h"
 #include "pg/writeset/environment.h"
+#include "pg/writeset/in_trial.h"
 #include "pg/writeset/names.h"
 
 #define BLOCKED_AFTER_MS	2
@@ -169,6 +170,7 @@ apply_draft(uint64 base)
 {
 	mg_writeset ws;
 
+	mgrepl_trial_differs = false;
 	open_draft(&ws);
 	wait_for_base(Max(base, draft.base));
 	pg_atomic_write_u64(&ahead->base, mgrepl_order_committed());
@@ -224,12 +226,14 @@ attempt(uint64 base)
 	return error;
 }
 
-/* Refines the class of an error that has ended a trial at one of its limits. */
+/* Refines the class of an error that reports a difference, or a limit of the trial. */
 static MgErrorClass
 class_in_trial(const ErrorData *error, bool timed_out, int *reader)
 {
 	MgErrorClass error_class = mgrepl_error_class(error);
 
+	if (mgrepl_trial_differs)
+		return MG_ERROR_DIFFERENCE;
 	if (error_class == MG_ERROR_CANCELED && timed_out)
 		return MG_ERROR_TIMEOUT;
 	if (error_class == MG_ERROR_CANCELED || error_class == MG_ERROR_CONFLICT)
@@ -244,7 +248,8 @@ circumstances_in_trial(const ErrorData *error, MgErrorClass error_class)
 	bool		is_unfit = !mgrepl_error_class_is_damage(error_class) &&
 		(mgrepl_environment_is_incomplete() || mgrepl_fit_explains(error));
 
-	return mgrepl_circumstances_of_error(error_class) | (is_unfit ? MG_IF_UNFIT : 0);
+	return mgrepl_circumstances_of_error(error_class) | (is_unfit ? MG_IF_UNFIT : 0) |
+		(mgrepl_environment_has_other_rules() ? MG_IF_OTHER_RULES : 0);
 }
 
 /* Votes against the draft.  The origin reports the SQLSTATE and the text (pg/submit/confirm.c). */

@@ -51,17 +51,30 @@ const MgErrorRule mgrepl_error_rules[] = {
 	/* To overrule a node, the operator desyncs it. */
 	{MG_PHASE_TRIAL, ANY, MG_IF_DESYNCED, MG_ACTION_ABSTAIN},
 
+	/* With other time zone rules the node could wait forever, because its own may be right. */
+	{MG_PHASE_TRIAL, IS(RESOURCE), MG_IF_OTHER_RULES, MG_ACTION_REFUSE},
+
+	/* The rules below assume that the error recurs at the seqno, which this one need not do. */
+	{MG_PHASE_TRIAL, IS(DIFFERENCE), ALWAYS, MG_ACTION_REFUSE},
+
 	/* A reader blocks DDL as on one server, whatever the state of its node's data. */
 	{MG_PHASE_TRIAL, IS(READER), ALWAYS, MG_ACTION_REFUSE},
 	{MG_PHASE_TRIAL, IS(DISK_FULL), MG_IF_FULL_MINORITY, MG_ACTION_ABSTAIN},
 
-	/* A minority can wait at the writeset, but a waiting majority would stop the cluster. */
+	/*
+	 * A minority can wait at the writeset, but a waiting majority would stop the cluster.  A
+	 * missing volume causes no permanent error, so mounting it would not end that wait.
+	 */
+	{MG_PHASE_TRIAL, ANY, MG_IF_UNFIT, MG_ACTION_OBJECT},
+	{MG_PHASE_TRIAL, IS(PERMANENT), MG_IF_NO_VOLUME, MG_ACTION_REFUSE},
 	{MG_PHASE_TRIAL, ANY, MG_IF_NO_VOLUME, MG_ACTION_OBJECT},
 
-	/* A damaged node will leave at the writeset.  A majority may do that only if it has a donor. */
+	/*
+	 * If the error recurs at the seqno, these nodes wait or leave, as MG_PHASE_TURN decides.  An
+	 * abstention lets a majority do so, and therefore requires a donor.
+	 */
 	{MG_PHASE_TRIAL, DAMAGES, MG_IF_HAS_DONOR, MG_ACTION_ABSTAIN},
 	{MG_PHASE_TRIAL, DAMAGES, ALWAYS, MG_ACTION_OBJECT},
-	{MG_PHASE_TRIAL, ANY, MG_IF_UNFIT, MG_ACTION_OBJECT},
 	{MG_PHASE_TRIAL, IS(PERMANENT) | IS(EXIT), MG_IF_DAMAGED | MG_IF_HAS_DONOR, MG_ACTION_ABSTAIN},
 	{MG_PHASE_TRIAL, ANY, MG_IF_DOUBTED, MG_ACTION_OBJECT},
 

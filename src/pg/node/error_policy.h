@@ -5,7 +5,10 @@
  * to an action.  The callers only execute that action.  The table keeps these invariants:
  *
  * - Only a permanent error, in the writeset's turn, can make a node leave or start a vote.
- * - A node whose data is in doubt starts no vote, and its errors do not veto a transaction.
+ * - A node whose data is in doubt starts no vote.  In a trial, it refuses only for a reader, another
+ *	 result, other time zone rules, or a permanent error while it lacks a volume.  After other
+ *	 errors it abstains or objects.  An objection still prevails if the others are no majority, as
+ *	 with two data nodes.
  *
  * These functions depend only on their arguments.  They allocate no memory and raise no error.
  * See docs/decisions/0111-work-for-other-nodes.md.
@@ -42,6 +45,7 @@ typedef enum MgErrorClass
 	MG_ERROR_TIMEOUT,			/* the origin's statement_timeout has expired */
 	MG_ERROR_READER,			/* a reader on this node has outlasted the wait for it */
 	MG_ERROR_EXIT,				/* the applying process has ended repeatedly */
+	MG_ERROR_DIFFERENCE,		/* the result is not the origin's (pg/writeset/in_trial.h) */
 	MG_ERROR_CLASS_COUNT
 } MgErrorClass;
 
@@ -54,7 +58,8 @@ typedef enum MgErrorClass
 #define MG_IF_DAMAGED		0x20	/* it has the condition "damaged"; implies MG_IF_DOUBTED */
 #define MG_IF_IO_IS_RECENT	0x40	/* that damage is only I/O errors, which can still pass */
 #define MG_IF_HAS_DONOR		0x80	/* another member could rebuild it */
-#define MG_IF_ALL			0xFF
+#define MG_IF_OTHER_RULES	0x100	/* a time zone of this writeset has other rules on the origin */
+#define MG_IF_ALL			0x1FF
 
 typedef enum MgErrorAction
 {

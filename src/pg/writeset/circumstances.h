@@ -2,8 +2,8 @@
  * pg/writeset/circumstances.h - finds the circumstances on which the action after an apply error
  * depends (MG_IF_* in pg/node/error_policy.h).
  *
- * MG_IF_UNFIT needs the catalogs, so a process that runs a trial adds it itself.  The caller must
- * not hold status_lock.
+ * MG_IF_UNFIT and MG_IF_OTHER_RULES depend on the writeset, so a process that runs a trial adds
+ * them itself.  The caller must not hold status_lock.
  */
 #ifndef MGREPL_WRITESET_CIRCUMSTANCES_H
 #define MGREPL_WRITESET_CIRCUMSTANCES_H

@@ -94,6 +94,12 @@ mgrepl_environment_is_incomplete(void)
 	return mgrepl_environment_difference() != NULL && !applying.has_other_rules;
 }
 
+bool
+mgrepl_environment_has_other_rules(void)
+{
+	return applying.has_other_rules;
+}
+
 static void
 note_other_rules(const char *zone)
 {

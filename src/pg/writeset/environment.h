@@ -51,6 +51,9 @@ extern const char *mgrepl_environment_difference(void);
 /* Is that difference something missing, which can be installed while the node waits? */
 extern bool mgrepl_environment_is_incomplete(void);
 
+/* Or does it consist in other rules for a time zone? */
+extern bool mgrepl_environment_has_other_rules(void);
+
 /* Can this error be due to a difference, or to something else that this machine lacks? */
 extern bool mgrepl_environment_is_to_blame(const ErrorData *error);
 

@@ -20,6 +20,12 @@ mgrepl_in_trial(void)
 	return mgrepl_applier >= MG_MONITOR_AHEAD;
 }
 
+/*
+ * Set this before raising such an error, if the node would accept the writeset at its seqno.  The
+ * error then has the class MG_ERROR_DIFFERENCE.  Each attempt at a draft resets it.
+ */
+extern bool mgrepl_trial_differs;
+
 /* For messages.  A writeset in a trial has no seqno. */
 static inline const char *
 mgrepl_writeset_name(uint64 seqno)

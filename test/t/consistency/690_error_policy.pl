@@ -10,8 +10,9 @@ use Test::More;
 
 my @phases  = qw(STATEMENT BEFORE_TURN TURN DRAFT TRIAL STEP);
 my @classes = qw(CONFLICT CANCELED DISK_FULL RESOURCE IN_USE MACHINE READ_FAILED DAMAGE PERMANENT
-  TIMEOUT READER EXIT);
-my @ifs     = qw(NO_VOLUME UNFIT DESYNCED FULL_MINORITY DOUBTED DAMAGED IO_IS_RECENT HAS_DONOR);
+  TIMEOUT READER EXIT DIFFERENCE);
+my @ifs     = qw(NO_VOLUME UNFIT DESYNCED FULL_MINORITY DOUBTED DAMAGED IO_IS_RECENT HAS_DONOR
+  OTHER_RULES);
 my @actions = qw(RETRY WORK_AROUND AWAIT_TURN WAIT VOTE LEAVE ABSTAIN OBJECT REFUSE);
 my %bit     = map { $ifs[$_] => 1 << $_ } 0 .. $#ifs;
 
@@ -55,9 +56,17 @@ DRAFT        CONFLICT     -                          RETRY
 DRAFT        PERMANENT    -                          ABSTAIN
 TRIAL        CANCELED     DESYNCED                   RETRY
 TRIAL        PERMANENT    DESYNCED                   ABSTAIN
+TRIAL        RESOURCE     OTHER_RULES,DOUBTED        REFUSE
+TRIAL        RESOURCE     OTHER_RULES,NO_VOLUME      REFUSE
+TRIAL        RESOURCE     OTHER_RULES,DESYNCED       ABSTAIN
+TRIAL        DAMAGE       OTHER_RULES,HAS_DONOR      ABSTAIN
+TRIAL        DIFFERENCE   DOUBTED,DAMAGED,HAS_DONOR  REFUSE
 TRIAL        READER       DOUBTED,DAMAGED,HAS_DONOR  REFUSE
 TRIAL        DISK_FULL    FULL_MINORITY              ABSTAIN
 TRIAL        DISK_FULL    -                          REFUSE
+TRIAL        PERMANENT    NO_VOLUME,DOUBTED          REFUSE
+TRIAL        PERMANENT    NO_VOLUME,UNFIT            OBJECT
+TRIAL        RESOURCE     NO_VOLUME,DOUBTED          OBJECT
 TRIAL        DAMAGE       NO_VOLUME,HAS_DONOR        OBJECT
 TRIAL        DAMAGE       HAS_DONOR                  ABSTAIN
 TRIAL        READ_FAILED  -                          OBJECT
@@ -177,6 +186,13 @@ sub of { my (@names) = @_; my $class = $_->{class}; return grep { $_ eq $class }
 
 sub is_intact { return !$_->{DOUBTED} && !of(qw(READ_FAILED DAMAGE)); }
 
+# Whatever the state of the node's data, nothing else protects it from these.
+sub must_refuse
+{
+	return of(qw(READER DIFFERENCE)) || (of('RESOURCE') && $_->{OTHER_RULES}) ||
+	  (of('PERMANENT') && $_->{NO_VOLUME} && !$_->{UNFIT});
+}
+
 only('a statement', sub { at('STATEMENT') }, qw(RETRY WORK_AROUND));
 only('no error counts before the turn', sub { at('BEFORE_TURN') }, qw(RETRY AWAIT_TURN));
 only('the turn', sub { at('TURN') }, qw(RETRY WAIT VOTE LEAVE));
@@ -193,9 +209,11 @@ only('and does not abstain from a writeset that would evict it',
 	sub { at('TRIAL') && is_intact() && !$_->{DAMAGED} && !$_->{DESYNCED} && !of('DISK_FULL') },
 	qw(RETRY OBJECT REFUSE));
 only('another node starts no vote', sub { at('TURN') && !is_intact() }, qw(RETRY WAIT LEAVE));
-only('and vetoes no transaction',
-	sub { at('TRIAL') && !is_intact() && !of('READER') }, qw(RETRY ABSTAIN OBJECT));
+only('and refuses no transaction that it need not',
+	sub { at('TRIAL') && !is_intact() && !must_refuse() }, qw(RETRY ABSTAIN OBJECT));
 only('nor a step', sub { at('STEP') && !is_intact() && !of('CANCELED') }, qw(RETRY ABSTAIN));
+only('only the operator overrules a necessary refusal',
+	sub { at('TRIAL') && must_refuse() && !$_->{DESYNCED} }, 'REFUSE');
 only('a majority without a donor is not sacrificed',
 	sub { at('TRIAL') && !$_->{HAS_DONOR} && !$_->{DESYNCED} && !of('DISK_FULL') },
 	qw(RETRY OBJECT REFUSE));

@@ -1,5 +1,5 @@
-# A damaged minority fails no statement of another node.  A majority that has no donor still
-# refuses what it cannot apply.
+# The errors of a damaged minority fail no statement of another node.  A majority that has no donor
+# still refuses what it cannot apply.  A node whose data is in doubt accepts no other result.
 
 use strict;
 use warnings;
@@ -19,6 +19,7 @@ BEGIN
 	WHILE (pg_stat_file('fault', true)).size IS NOT NULL LOOP
 		CASE what
 			WHEN 'fail' THEN PERFORM 1 / (length(what) - 4);
+			WHEN 'differ' THEN RETURN -a;
 			WHEN 'raise' THEN RAISE deadlock_detected;
 			WHEN 'exit' THEN PERFORM pg_terminate_backend(pg_backend_pid());
 			ELSE PERFORM pg_sleep(0.1);
@@ -69,8 +70,12 @@ is($c->sql(2, "SELECT indisvalid FROM pg_index WHERE indexrelid = 'i$indexes'::r
 	't', 'and the intact nodes have the index');
 $c->sql(1, "DROP INDEX i$indexes");
 
+# ---- a damaged majority with a donor ----
+MgDamage::make_damaged($c, 2);
+is(result(create_index('differ'), 2, 3), '55000', 'damaged nodes refuse another result');
+
 # ---- all nodes are damaged ----
-MgDamage::make_damaged($c, $_) for 1, 2;
+MgDamage::make_damaged($c, 1);
 MgDamage::wait_named($c, $_, 'n1 n2 n3') for $c->all;
 is(result(create_index('fail'), 2, 3), '22012', 'without a donor, a damaged majority refuses');
 is(result(create_index('fail')), 'ok', 'and confirms what it can apply');
@@ -79,6 +84,7 @@ $c->settle;
 $c->main->sql($_, 'SELECT mgrepl.clear_damage()') for 1, 2;
 MgDamage::wait_named($c, $_, 'n3') for $c->all;
 is(result(create_index('fail'), 2, 3), '22012', 'a node does not abstain for its past damage');
+is(result(create_index('differ'), 2), '55000', 'and is not outvoted on another result');
 
 # ---- a page of zeros hides a row ----
 my $file = MgDamage::file_of($c, 3, q{'doc'});
@@ -87,5 +93,17 @@ is($c->try($_, 'UPDATE doc SET n = n + 1 WHERE id = 1')->{err}, '', "node $_ upd
 $c->wait_sql(3, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'INCONSISTENT');
 $c->ends_as(3 => 'INCONSISTENT');
 is($c->status(1, 'set_aside_last'), 0, 'the damaged node leaves, and nothing is skipped');
+
+# ---- another result without a trial ----
+$c->node(3)->stop;
+$c->sql(2, 'CREATE TABLE spoiled (id int PRIMARY KEY)');
+$c->wait_sql(1, q{SELECT to_regclass('spoiled') IS NOT NULL}, 't');
+MgDamage::spoil_page(MgDamage::file_of($c, 2, q{'spoiled_pkey'}), 0);
+like($c->try(2, 'TABLE spoiled')->{err}, qr/invalid page/, 'node 2 is damaged again');
+append_to_file($c->node(2)->data_dir . '/fault', '');
+$c->sql(1, 'SET mgrepl.confirm = never; ' . create_index('differ'));
+ok($c->wait_sql(2, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'INCONSISTENT'),
+	'it leaves rather than commit another result');
+$c->ends_as(2 => 'INCONSISTENT');
 
 done_testing();

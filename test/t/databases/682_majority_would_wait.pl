@@ -63,12 +63,32 @@ $wiki->sql(1, q{SELECT count(nextval('busy')) FROM generate_series(1, 5000)});
 $shop->sql(1, q{CREATE COLLATION own (locale = 'yy_YY.utf8');
 	CREATE TABLE words (w text COLLATE own PRIMARY KEY); INSERT INTO words VALUES ('a');
 	CREATE TABLE items (id int PRIMARY KEY)});
+
+# These functions wait or fail on a node that has a file of the same name.
+$c->sql(1, <<'SQL');
+CREATE TABLE one AS SELECT 1 AS a;
+CREATE FUNCTION slow(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
+BEGIN
+	WHILE (pg_stat_file('slow', true)).size IS NOT NULL LOOP PERFORM pg_sleep(0.1); END LOOP;
+	RETURN 1;
+END $$;
+CREATE FUNCTION fail(int) RETURNS int IMMUTABLE
+	RETURN $1 / coalesce((pg_stat_file('fail', true)).size, 1);
+SQL
 $c->settle;
 
 # ---- one node lacks two locales ----
 restart_without(3, qw(xx_XX.utf8 yy_YY.utf8));
 await_reports($_, 1) for qw(unfit missing_files);
 commits($shop, 'INSERT INTO items VALUES (1)', 0, 'a minority causes no trial');
+
+my $slow = $c->node(2)->data_dir . '/slow';
+append_to_file($slow, '');
+$c->sql(1, 'SET mgrepl.confirm = never; CREATE INDEX ON one (slow(a))');
+await_reports('lagging', 1);
+commits($shop, 'INSERT INTO items VALUES (0)', 0, 'not even while another node lags');
+unlink $slow;
+$c->settle;
 
 # ---- a majority lacks them ----
 restart_without(2, qw(xx_XX.utf8 yy_YY.utf8));
@@ -89,7 +109,15 @@ like($r->{hint}, qr/"missing_files".*yy_YY/, 'with the cause');
 commits($shop, 'INSERT INTO items VALUES (2)', 1, 'other tables pass their trial');
 
 # ---- and a volume ----
-rename "$dir/$_/volume", "$dir/$_/unmounted" or die "rename: $!" for 2, 3;
+my $fail = $c->node(3)->data_dir . '/fail';
+rename "$dir/3/volume", "$dir/3/unmounted" or die "rename: $!";
+await_reports('volume_unavailable', 1);
+append_to_file($fail, '');
+$c->refuses(1, 'CREATE INDEX ON one (fail(a))', '22012', qr/division by zero/,
+	'one node refuses for an error that its missing volume does not explain');
+unlink $fail;
+
+rename "$dir/2/volume", "$dir/2/unmounted" or die "rename: $!";
 await_reports('volume_unavailable', 2);
 $r = $c->refuses(1, 'INSERT INTO events VALUES (1)', '58P01', qr/cannot apply the transaction/,
 	'a row in a missing tablespace is refused');

@@ -11,6 +11,8 @@ use MgNetns;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/the volume of tablespace/);
+
 plan skip_all => MgNetns::reason() if MgNetns::reason();
 
 my $dir = Cwd::abs_path(PostgreSQL::Test::Utils::tempdir());
@@ -19,7 +21,7 @@ my ($bin, $share, $configure) =
 my $zones = $configure =~ /--with-system-tzdata=([^' ]+)/ ? $1 : "$share/timezone";
 
 # The servers run with a copy of the zones.
-mkdir "$dir/$_" or die "$dir/$_: $!" for qw(bin zones);
+mkdir "$dir/$_" or die "$dir/$_: $!" for qw(bin zones), 1 .. 3;
 system_or_bail('cp', '-RL', (grep { !m{/(?:posix|right|localtime)$} } glob "$zones/*"),
 	"$dir/zones");
 append_to_file("$dir/bin/pg_ctl", <<"S");
@@ -67,6 +69,17 @@ for my $i (1, 3)
 		"node $i refuses a bound in local time");
 	like($r->{hint}, qr/restart each server/, 'and names the remedy');
 }
+
+$c->sql($_, "CREATE TABLESPACE fast LOCATION '$dir/$_'") for $c->all;
+$c->sql(3, 'CREATE TABLE other (id int PRIMARY KEY) TABLESPACE fast');
+my $unmounted = q{SELECT count(*) FROM mgrepl.conditions WHERE condition = 'volume_unavailable'};
+rename "$dir/3", "$dir/unmounted" or die "rename: $!";
+$c->main->wait_sql(1, $unmounted, 1);
+$c->refuses(1, partition(2030, ''), '58000', qr{"Asia/Seoul" has other rules},
+	'a node whose data is in doubt is not outvoted');
+rename "$dir/unmounted", "$dir/3" or die "rename: $!";
+$c->main->wait_sql(1, $unmounted, 0);
+
 ok($c->try(1, partition(2031, '+00'))->{ok}, 'a bound with an offset works');
 $c->settle;
 is($c->status($_, 'apply_hindered'), 0, "node $_ has never waited") for $c->all;

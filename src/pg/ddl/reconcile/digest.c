@@ -12,7 +12,8 @@
  *
  * In a trial, a difference is an error and refuses the transaction.  At the writeset's seqno it is
  * only counted and logged, because an error would remove the node.  But if this machine's time
- * zones or locales can be the cause, the node waits (pg/writeset/environment.h).
+ * zones or locales can be the cause, the node waits (pg/writeset/environment.h).  A damaged node
+ * leaves, because the origin need not have waited for its trial.
  *
  * Second event body: u8 MG_MESSAGE_DEFINITIONS, u16 major version of PostgreSQL,
  * u16 number of objects, for each: text type, u8 n and texts of its name, u8 n and
@@ -54,6 +55,7 @@
 #include "pg/ddl/reconcile/references.h"
 #include "pg/ddl/reconcile/result.h"
 #include "pg/node/counters.h"
+#include "pg/node/damage.h"
 #include "pg/node/error.h"
 #include "pg/node/final_error.h"
 #include "pg/util/compat.h"
@@ -520,7 +522,9 @@ mgrepl_digest_compare(const mg_reader *r)
 		return;
 	if (!mgrepl_in_trial())
 		mgrepl_environment_suspect_release();
-	if (mgrepl_in_trial() || mgrepl_environment_difference() != NULL)
+	else if (mgrepl_environment_difference() == NULL)
+		mgrepl_trial_differs = true;
+	if (mgrepl_in_trial() || mgrepl_environment_difference() != NULL || mgrepl_is_damaged())
 		mgrepl_rethrow(error);
 	mgrepl_count(MG_COUNTER_DEFINITIONS_DIFFER, 1);
 	ereport(LOG,

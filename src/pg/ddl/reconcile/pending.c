@@ -178,7 +178,10 @@ mgrepl_pending_drop(MgFailure *failure)
 	if (!OidIsValid(relid) || mgrepl_ddl_may_pass(failure->error))
 		return false;
 	if (mgrepl_in_trial())
+	{
+		mgrepl_trial_differs = true;
 		mgrepl_pending_refuse();
+	}
 	used_table = InvalidOid;
 	PushActiveSnapshot(GetTransactionSnapshot());
 	dropped = drop_pending_columns(relid);

@@ -280,10 +280,13 @@ static void
 report_difference(const char *kind, const char *name, Oid here, Oid there)
 {
 	if (mgrepl_in_trial())
+	{
+		mgrepl_trial_differs = true;
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("could not assign OID %u to %s %s on this node", there, kind, name),
 				 errhint("Retry the transaction, which then chooses other OIDs.")));
+	}
 	mgrepl_count(MG_COUNTER_DEFINITIONS_DIFFER, 1);
 	ereport(LOG,
 			(errmsg("mgrepl: %s %s has OID %u on this node, but %u on the node that created it",
