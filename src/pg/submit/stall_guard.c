@@ -22,7 +22,10 @@
 	(CLOSES | MG_COND_BIT(MG_COND_VOLUME_UNAVAILABLE) | MG_COND_BIT(MG_COND_MISSING_FILES))
 #define STALLED		MG_COND_BIT(MG_COND_APPLY_STALLED)
 
-/* A member lags before it reports that it is stalled, or if mgrepl.stall_timeout is off. */
+/*
+ * A trial cannot protect a member that may wait already, and lag is the first sign of that.  But a
+ * lagging member can also be merely slow, so it does not count towards a majority that would wait.
+ */
 #define BEHIND		(STALLED | MG_COND_BIT(MG_COND_LAGGING))
 
 /* A data member that responds */
@@ -203,7 +206,7 @@ mgrepl_stall_guard_needs_trial(void)
 		MgConditionSet conditions = members.at[i].possible;
 
 		all += members.at[i].weight;
-		if ((conditions & (MAY_STALL | BEHIND)) != 0)
+		if ((conditions & (MAY_STALL | STALLED)) != 0)
 			doubtful += members.at[i].weight;
 		protects |= (conditions & MAY_STALL) != 0 && (conditions & BEHIND) == 0;
 	}
