@@ -63,7 +63,7 @@ static enum
 }			phase = WORKER_NEW;
 
 static MgSubRow row;
-static MgConditionSet offered_for = 0;	/* no other node took the slot despite these conditions */
+static MgConditionSet offered_for = 0;	/* this worker has already waited for these conditions */
 static List *partitions = NIL;	/* OIDs of those that the last message changed */
 static RepOriginId released = InvalidRepOriginId;
 static WalReceiverFunctionsType *libpq;
