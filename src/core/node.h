@@ -214,7 +214,9 @@ typedef enum mg_input_type
 /* Flags of MG_IN_BOOTSTRAP */
 #define MG_BOOTSTRAP_DIFFERED	0x01	/* no other node has a beginning of this data */
 #define MG_BOOTSTRAP_RESUMES	0x02	/* all data voters follow this node (core/resume.h) */
-#define MG_BOOTSTRAP_REPLACES	0x04	/* the data was restored in place of a cluster */
+#define MG_BOOTSTRAP_REPLACES	0x04	/* the operator says that this data replaces a cluster */
+#define MG_BOOTSTRAP_RESTORED	0x08	/* the data comes from a base backup */
+#define MG_BOOTSTRAP_LEFT		0x10	/* the node has left, and has not been a member since */
 
 typedef struct mg_input
 {

@@ -296,8 +296,9 @@ loss_is_excluded_or_accepted(mg_resume *r, const mg_resume_report *best)
 	return needed == NULL || r->accepts_loss ||
 		blocked_by(r, needed->name, "lacks its writeset log, and the remaining logs may not have "
 				   "all acknowledged commits",
-				   "Mount or restore the missing logs, and restart those servers. If the logs are "
-				   "permanently lost, call mgrepl.resume(accept_loss => true).");
+				   "Restore the missing logs, and restart those servers. If they are permanently "
+				   "lost, call mgrepl.resume(accept_loss => true). Before ALTER EXTENSION UPDATE, "
+				   "call mgrepl.bootstrap(force => true) on the most advanced node instead.");
 }
 
 static const mg_resume_report *

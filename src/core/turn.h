@@ -53,7 +53,8 @@ typedef enum mg_obstacle
 	MG_OBSTACLE_MAJORITY,
 	MG_OBSTACLE_CLIENTS,		/* no other member takes them */
 	MG_OBSTACLE_DONOR,
-	MG_OBSTACLE_SPACE			/* the members with ample space are no majority */
+	MG_OBSTACLE_SPACE,			/* the members with ample space are no majority */
+	MG_OBSTACLE_VOTE			/* the member would lose its vote while it is absent */
 } mg_obstacle;
 
 typedef struct mg_turn_answer

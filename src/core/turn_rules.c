@@ -174,7 +174,10 @@ keeps_majority(const mg_node *node, uint32_t others, uint32_t m, mg_turn_kind ki
 	return true;
 }
 
-/* A full member goes only if those with ample space can serve by themselves, and take clients. */
+/*
+ * A full member goes only if those with ample space can serve by themselves, and take clients.
+ * It must also keep its vote, or its return could not make up for the failure of another member.
+ */
 static mg_obstacle
 find_need_of_space(const mg_node *node, uint32_t others, uint32_t m)
 {
@@ -183,6 +186,8 @@ find_need_of_space(const mg_node *node, uint32_t others, uint32_t m)
 			others &= ~MG_VOTER_BIT(o);
 	if (!keeps_majority(node, others, m, MG_TURN_SPACE))
 		return MG_OBSTACLE_SPACE;
+	if (!mg_view_keeps_vote_of(&node->view, m))
+		return MG_OBSTACLE_VOTE;
 	return any_offers(node, others, MG_OFFERS_CLIENTS) ? MG_OBSTACLE_NONE : MG_OBSTACLE_CLIENTS;
 }
 

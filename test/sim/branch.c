@@ -478,7 +478,11 @@ stray_starts(stray *s, mg_seqno seqno)
 static void
 stray_begins(world *w, sim_host *h, split_rank rank)
 {
+	static const uint8_t copies[] = {
+		0, MG_BOOTSTRAP_LEFT, MG_BOOTSTRAP_RESUMES | MG_BOOTSTRAP_RESTORED
+	};
 	stray	   *s = stray_at(w, h);
+	uint8_t		flags = rank == RANK_COPY && w->branches->is_split ? copies[rnd(w, 3)] : 0;
 
 	host_crash(w, h, CRASH_KILL, -1);
 	TRACE(w, h->index, "its data is bootstrapped by force as a %s, beside the others",
@@ -487,7 +491,7 @@ stray_begins(world *w, sim_host *h, split_rank rank)
 	s->host = h;
 	s->rank = rank;
 	mg_buf_reset(&s->saved);
-	if (rank == RANK_MEMBER)
+	if (rank == RANK_MEMBER || flags == MG_BOOTSTRAP_LEFT)
 		mg_buf_put(&s->saved, h->saved, h->saved_len);
 	w->sum.strays++;
 	check_destroyed(w, h);
@@ -498,7 +502,7 @@ stray_begins(world *w, sim_host *h, split_rank rank)
 	w->branches->any = true;
 
 	stray_starts(s, h->store.committed);
-	stray_step(s, (mg_input) {.type = MG_IN_BOOTSTRAP,.up = true,.uuid = w->uuid});
+	stray_step(s, (mg_input) {.type = MG_IN_BOOTSTRAP,.up = true,.uuid = w->uuid,.flags = flags});
 	s->epoch = mg_node_epoch(s->node);
 	if (mg_node_branch(s->node)->id == at(w, h)->on.id)
 		sim_fail(w, "the forced bootstrap of %s begins no branch", h->name);

@@ -395,6 +395,8 @@ step_aside(world *w, sim_host *h)
 	w->sum.stepped_aside++;
 	if (!others_are_majority(w, h, AMPLE))
 		sim_fail(w, "%s steps aside, although the hosts with space are no majority", h->name);
+	if (!view->keeps_votes)
+		sim_fail(w, "%s steps aside, although it loses its vote", h->name);
 	for (const sim_host *o = w->hosts; o < w->hosts + w->n; o++)
 		if (o != h && o->aside.is_aside && mg_view_find_name(view, o->name) >= 0)
 			sim_fail(w, "%s steps aside while %s is leaving", h->name, o->name);
@@ -440,12 +442,14 @@ count_aside(const world *w)
 static bool
 is_settled(const world *w)
 {
+	bool		keeps_votes = w->history[w->last_view].e.view->keeps_votes;
+
 	for (const sim_host *h = w->hosts; h < w->hosts + w->n; h++)
 	{
 		if (!is_data(h) || (h->aside.is_aside && !h->shuts_down && h->room < AMPLE))
 			continue;
 		if (h->aside.is_aside || !host_works(h) || h->n_acked == 0 ||
-			(blocks_writes(w, h) && others_are_majority(w, h, AMPLE)))
+			(keeps_votes && blocks_writes(w, h) && others_are_majority(w, h, AMPLE)))
 			return false;
 	}
 	return true;
@@ -556,7 +560,7 @@ space_scene(world *w)
 
 	for (int i = 0; i < w->n; i++)
 		has_arbitrator |= w->hosts[i].role == MG_ROLE_ARBITRATOR && w->hosts[i].votes > 0;
-	if (!has_arbitrator || !view->keeps_votes || w->changes_rule || view->n_absent > 0 ||
+	if (!has_arbitrator || w->changes_rule || view->n_absent > 0 ||
 		w->volatile_percent > 0 || w->has_liar ||
 		mg_mix64(w->seed ^ UINT64_C(0x7370616365)) % 4 == 0)
 		return false;

@@ -240,6 +240,59 @@ a_closed_member_that_is_forced_closes_the_other_branch(void **state)
 	world_free(w);
 }
 
+/* Node 2 is cut off and forced with its saved identity.  The healthy majority must close it. */
+static void
+assert_majority_prevails(uint8_t flags, bool is_copy)
+{
+	world	   *w = settled(3, 15090);
+
+	w->h[2].cut = true;
+	run(w, SECONDS(2));
+	memset(w->agreed, 0, sizeof(w->agreed));
+	w->n_agreed = SEQNOS_MAX;
+	if ((flags & MG_BOOTSTRAP_LEFT) != 0)
+		feed(w, 2, &(mg_input) {.type = MG_IN_LEAVE});
+	force_new_core(w, 2, true, flags, 0);
+	assert_int_equal(mg_branch_is_copy(branch_of(w, 2)), is_copy);
+	w->h[2].cut = false;
+	announce(w, 2);
+	assert_true(!is_closed(w, 0) && !is_closed(w, 1) && is_closed(w, 2));
+
+	/* If a copy is forced again as a member, it still ranks lower. */
+	force_new_core(w, 2, true, 0, 0);
+	assert_int_equal(mg_branch_outranks(0, branch_of(w, 2)), is_copy);
+	world_free(w);
+}
+
+static void
+a_resumed_backup_is_a_copy(void **state)
+{
+	(void) state;
+	assert_majority_prevails(MG_BOOTSTRAP_RESUMES | MG_BOOTSTRAP_RESTORED, true);
+	assert_majority_prevails(MG_BOOTSTRAP_RESUMES, false);
+}
+
+static void
+a_node_that_has_left_or_diverged_closes_no_majority(void **state)
+{
+	(void) state;
+	assert_majority_prevails(MG_BOOTSTRAP_LEFT, true);
+	assert_majority_prevails(MG_BOOTSTRAP_DIFFERED, false);
+	assert_majority_prevails(MG_BOOTSTRAP_DIFFERED | MG_BOOTSTRAP_RESTORED, true);
+}
+
+static void
+the_last_member_keeps_its_rank_when_it_leaves(void **state)
+{
+	world	   *w = settled(1, 15100);
+
+	(void) state;
+	feed(w, 0, &(mg_input) {.type = MG_IN_LEAVE});
+	force_new_core(w, 0, true, MG_BOOTSTRAP_LEFT, 0);
+	assert_true(mg_branch_outranks(branch_of(w, 0), 0));
+	world_free(w);
+}
+
 static void
 a_branch_of_release_1_6_closes_no_other(void **state)
 {
@@ -387,6 +440,9 @@ main(void)
 		cmocka_unit_test(running_branches_notice_each_other_and_keep_their_leaders),
 		cmocka_unit_test(the_rank_follows_from_the_kind_of_bootstrap),
 		cmocka_unit_test(a_closed_member_that_is_forced_closes_the_other_branch),
+		cmocka_unit_test(a_resumed_backup_is_a_copy),
+		cmocka_unit_test(a_node_that_has_left_or_diverged_closes_no_majority),
+		cmocka_unit_test(the_last_member_keeps_its_rank_when_it_leaves),
 		cmocka_unit_test(a_branch_of_release_1_6_closes_no_other),
 		cmocka_unit_test(only_the_operator_moves_a_node),
 		cmocka_unit_test(members_in_contact_follow_and_a_returning_majority_waits),

@@ -79,18 +79,21 @@ mg_branch_enter(mg_node *node, const mg_branch *branch)
 }
 
 /*
- * Only a member or a restore in place replaces a cluster.  mgrepl.resume() and a node that has
- * diverged may run beside the original, so they do not outrank it.  They are no copies either,
- * because a cluster that they continue must still outrank its backups and its predecessors.
+ * Only a member or the operator's explicit order replaces a cluster.  mgrepl.resume() and a node
+ * that has diverged may run beside the original, so they do not outrank it.  They are no copies
+ * either, because a cluster that they continue must still outrank its backups and its predecessors.
+ * Data from a backup is a copy in both cases, because it may be a test restore.
  */
 static mg_branch_kind
 kind_of_bootstrap(uint8_t flags, bool was_member)
 {
 	if ((flags & MG_BOOTSTRAP_RESUMES) != 0)
-		return MG_BRANCH_CONTINUATION;
-	if ((flags & MG_BOOTSTRAP_REPLACES) != 0 || was_member)
+		return (flags & MG_BOOTSTRAP_RESTORED) != 0 ? MG_BRANCH_COPY : MG_BRANCH_CONTINUATION;
+	if ((flags & MG_BOOTSTRAP_REPLACES) != 0)
 		return MG_BRANCH_SUCCESSOR;
-	return (flags & MG_BOOTSTRAP_DIFFERED) != 0 ? MG_BRANCH_CONTINUATION : MG_BRANCH_COPY;
+	if ((flags & MG_BOOTSTRAP_DIFFERED) != 0)
+		return (flags & MG_BOOTSTRAP_RESTORED) != 0 ? MG_BRANCH_COPY : MG_BRANCH_CONTINUATION;
+	return was_member ? MG_BRANCH_SUCCESSOR : MG_BRANCH_COPY;
 }
 
 /* Returns the highest known branch that a successor is to outrank.  A copy remains a copy. */

@@ -487,7 +487,6 @@ mg_on_bootstrap(mg_node *node, const mg_input *in)
 	const mg_uuid *uuid = &in->uuid;
 	bool		force = in->up;
 	bool		differed = (in->flags & MG_BOOTSTRAP_DIFFERED) != 0;
-	bool		was_member = node->self != 0;
 	mg_view		view;
 	mg_member  *me;
 	uint64_t	epoch = node->promised;
@@ -497,6 +496,9 @@ mg_on_bootstrap(mg_node *node, const mg_input *in)
 	uint32_t	others = name_other_members(node, names, sizeof(names));
 	mg_seqno	kept = node->appended > node->position ? node->appended : node->position;
 	bool		new_cluster = mg_uuid_is_zero(&node->uuid) && node->position == 0;
+
+	/* A node that has left without consent keeps its identity.  The last member left nobody. */
+	bool		was_member = node->self != 0 && ((in->flags & MG_BOOTSTRAP_LEFT) == 0 || others == 0);
 
 	node->answer_due = true;
 	if (mg_is_arbitrator(node))

@@ -115,6 +115,9 @@ mgrepl_turn_explain(const mg_turn_answer *answer)
 		case MG_OBSTACLE_SPACE:
 			return (MgTurnRefusal) {"no_space", "the members with ample disk space are no majority",
 			"Free or add disk space."};
+		case MG_OBSTACLE_VOTE:
+			return (MgTurnRefusal) {"no_space", "it would lose its vote while it is absent",
+			"Free or add disk space."};
 	}
 	return (MgTurnRefusal) {0};
 }
