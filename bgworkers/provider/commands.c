@@ -21,6 +21,8 @@
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
 #include "pg/nontable/sequence.h"
+#include "pg/storage/flag_file.h"
+#include "pg/storage/gaps.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 
@@ -99,6 +101,17 @@ take_mark_off(void)
 	mgrepl_me.has_differed = false;
 }
 
+/* Returns the branch that a replacement outranks.  For a copy, that is the one it was made from. */
+static uint64
+original_branch(void)
+{
+	const mg_branch *own = mg_node_branch(mgrepl_me.node);
+
+	if (!mg_branch_is_copy(own->id))
+		return own->id;
+	return mg_branch_is_copy(own->parent) ? 0 : own->parent;
+}
+
 /*
  * A member in search of the others decides by itself whether it may: it has its
  * log and its promises.  In all other cases a new node is made from what lies
@@ -143,10 +156,17 @@ mgrepl_provider_bootstrap(bool force, bool resumes)
 	in.uuid = mgrepl_me.position.uuid;
 	in.up = force;
 	in.flags = (mgrepl_me.has_differed ? MG_BOOTSTRAP_DIFFERED : 0) |
-		(resumes ? MG_BOOTSTRAP_RESUMES : 0);
+		(resumes ? MG_BOOTSTRAP_RESUMES : 0) |
+		(mgrepl_gap_exists(MG_GAP_BACKUP) ? MG_BOOTSTRAP_RESTORED : 0) |
+		(mgrepl_flag_file_exists(mgrepl_gcache_dir, LEFT_FILE) ? MG_BOOTSTRAP_LEFT : 0);
 	in.total = mg_node_branch(mgrepl_me.node)->id;	/* if the file names no branch */
 	if (mg_statefile_read(MG_REPLACES_FILE, &in.total, sizeof(in.total), &len) == MG_OK)
 		in.flags |= MG_BOOTSTRAP_REPLACES;
+	else if (mgrepl_me.asked && strcmp(mgrepl_shared->command.argument, "replace") == 0)
+	{
+		in.flags |= MG_BOOTSTRAP_REPLACES;
+		in.total = original_branch();
+	}
 	mgrepl_provider_step(&in);
 	if (mgrepl_me.has_differed && mg_node_get_state(mgrepl_me.node) == MG_STATE_JOINED)
 		take_mark_off();
@@ -518,12 +538,12 @@ mgrepl_provider_take_command(void)
 		return;
 	}
 	if (pg_atomic_read_u64(&mgrepl_shared->apply_failed) != 0 && c->kind == MG_COMMAND_BOOTSTRAP &&
-		strcmp(c->argument, "force") == 0 && !count_as_right())
+		c->argument[0] != '\0' && !count_as_right())
 	{
 		mgrepl_me.asked = false;
 		return;
 	}
-	if (c->kind == MG_COMMAND_BOOTSTRAP && strcmp(c->argument, "force") == 0 &&
+	if (c->kind == MG_COMMAND_BOOTSTRAP && c->argument[0] != '\0' &&
 		mg_node_get_state(mgrepl_me.node) == MG_STATE_NON_PRIMARY && !hold_no_longer())
 	{
 		mgrepl_me.asked = false;
@@ -550,7 +570,7 @@ mgrepl_provider_take_command(void)
 		mgrepl_me.asked = false;
 		return;
 	}
-	if (c->kind != MG_COMMAND_LEAVE && (c->kind != MG_COMMAND_BOOTSTRAP || strcmp(c->argument, "force") == 0))
+	if (c->kind != MG_COMMAND_LEAVE && (c->kind != MG_COMMAND_BOOTSTRAP || c->argument[0] != '\0'))
 		mgrepl_duplicate_forget();
 	switch (c->kind)
 	{
@@ -562,7 +582,7 @@ mgrepl_provider_take_command(void)
 
 			/* If one of these two is refused, a node that was on its way back in goes on with that. */
 		case MG_COMMAND_BOOTSTRAP:
-			mgrepl_provider_bootstrap(strcmp(c->argument, "force") == 0, false);
+			mgrepl_provider_bootstrap(c->argument[0] != '\0', false);
 			break;
 		case MG_COMMAND_JOIN:
 			mgrepl_provider_forget_wish();

@@ -40,6 +40,7 @@
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
 #include "pg/node/unguarded.h"
+#include "pg/storage/flag_file.h"
 #include "pg/storage/history.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/message_kinds.h"
@@ -498,6 +499,14 @@ read_former_members(void)
 	former_members[len] = '\0';
 }
 
+/* A continuation must still close the cluster that its parent has replaced. */
+static bool
+is_continuation_of(const mg_branch *branch, uint64 parent)
+{
+	return branch->parent == parent && !mg_branch_outranks(branch->id, parent) &&
+		mg_branch_is_copy(branch->id) == mg_branch_is_copy(parent);
+}
+
 static bool
 is_superseder_recorded(const mg_other_branch *by)
 {
@@ -519,7 +528,7 @@ mgrepl_provider_record_branch(void)
 
 	if (!is_new && is_superseder_recorded(by))
 		return;
-	if (is_new)
+	if (is_new && !is_continuation_of(branch, data_branch.id))
 		note_former_members(mg_branch_outranks(branch->id, data_branch.id));
 	data_branch = *branch;
 	data_superseded_by = by != NULL ? *by : (mg_other_branch) {0};
@@ -870,6 +879,7 @@ mgrepl_provider_stay_out(void)
 	mgrepl_provider_forget_seeds();
 	mgrepl_provider_forget_wish();
 	mgrepl_identity_forget_loss();
+	mgrepl_flag_file_set(mgrepl_gcache_dir, LEFT_FILE, true);
 	mgrepl_me.rejoin_at = mgrepl_me.snapshot_pause = 0;
 }
 
@@ -928,7 +938,10 @@ mgrepl_provider_search_members(void)
 	in.text = mgrepl_me.seeds;
 	mgrepl_provider_step(&in);
 
-	/* A member without a leader would wait for each of them before an election. */
+	/*
+	 * Announce this branch to the members of the cluster that it replaced.  Only a synced node may
+	 * do so: one without a leader would take those addresses for seeds, and delay its election.
+	 */
 	in.text = former_members;
 	if (former_members[0] != '\0' && mg_state_is_synced(mg_node_get_state(mgrepl_me.node)))
 		mgrepl_provider_step(&in);

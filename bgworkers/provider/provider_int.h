@@ -176,6 +176,9 @@ typedef struct SpoolJob
  */
 #define WISH_FILE "joining"
 
+/* This flag exists from a leave() until the node is SYNCED again. */
+#define LEFT_FILE "left"
+
 /* How far the data were that the log has gone along with. */
 #define REACHED_FILE "reached"
 

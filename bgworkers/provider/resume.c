@@ -13,6 +13,7 @@
 #include "pg/identity/last_view.h"
 #include "pg/node/order.h"
 #include "pg/node/survey.h"
+#include "pg/storage/flag_file.h"
 #include "pg/storage/gaps.h"
 #include "pg/util/guc.h"
 
@@ -147,7 +148,11 @@ describe(mg_resume_report *own)
 static void
 follow(const char *address, const mg_view *voters)
 {
-	(void) mgrepl_awaited_begin(mgrepl_me.node, voters);	/* the founder needs its vote anyway */
+	/*
+	 * Follow even if the voters could not be saved, or one bad disk would prevent the resume.  The
+	 * founder has saved them.  This node can then commit alone only if its view shrinks to itself.
+	 */
+	(void) mgrepl_awaited_begin(mgrepl_me.node, voters);
 	ereport(LOG, (errmsg("mgrepl: resuming the cluster from the node at %s", address)));
 	mgrepl_me.evicted = true;	/* the join needs a new core */
 	rejoin_at(address);
@@ -250,6 +255,7 @@ mgrepl_provider_tend_resume(void)
 		state.saved_view = view->id;
 		r->voters = *view;
 		mgrepl_last_view_write(view);
+		mgrepl_flag_file_set(mgrepl_gcache_dir, LEFT_FILE, false);
 	}
 	close_gaps(view);
 	mgrepl_awaited_tend(mgrepl_me.node);

@@ -95,6 +95,25 @@ sleep_briefly(void)
 		proc_exit(1);
 }
 
+/*
+ * Returns true if a command ends the wait.  A bootstrap is refused instead: the node would take it
+ * before it hears the leader, and close a cluster that has served within the last minute.
+ */
+static bool
+command_ends_wait(void)
+{
+	if (!mgrepl_provider_command_is_pending())
+		return false;
+	pg_read_barrier();
+	if (mgrepl_shared->command.kind != MG_COMMAND_BOOTSTRAP)
+		return true;
+	mgrepl_me.asked = true;
+	mgrepl_provider_answer(false, "this node has stepped aside, and its cluster went on without it",
+						   "Free disk space on this node. If the other members are lost, this node "
+						   "returns by itself within a minute. Try again then.");
+	return false;
+}
+
 void
 mgrepl_step_aside_wait(void)
 {
@@ -111,8 +130,13 @@ mgrepl_step_aside_wait(void)
 
 	mgrepl_provider_read_seeds();
 	mgrepl_provider_accept_commands();
-	while ((cause = run_round(s)) == MG_RETURN_NOT_YET && !mgrepl_provider_command_is_pending())
+	for (;;)
+	{
+		cause = run_round(s);
+		if (command_ends_wait() || cause != MG_RETURN_NOT_YET)
+			break;
 		sleep_briefly();
+	}
 	ereport(LOG, (errmsg("mgrepl: this node returns to the cluster because %s", causes[cause])));
 	mg_step_aside_end(s, mgrepl_me.node);
 	mgrepl_condition_unblock_start();

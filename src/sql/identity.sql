@@ -17,6 +17,14 @@ GRANT EXECUTE ON FUNCTION mgrepl.resume(boolean) TO mgrepl_admin;
 COMMENT ON FUNCTION mgrepl.resume(boolean) IS
 'like mgrepl.resume(), but with accept_loss it continues even if acknowledged commits may be lost';
 
+CREATE FUNCTION mgrepl.bootstrap(force boolean, replace boolean) RETURNS text
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_bootstrap';
+REVOKE ALL ON FUNCTION mgrepl.bootstrap(boolean, boolean) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION mgrepl.bootstrap(boolean, boolean) TO mgrepl_admin;
+COMMENT ON FUNCTION mgrepl.bootstrap(boolean, boolean) IS
+'like mgrepl.bootstrap(force), but with replace the new branch closes the old cluster even if this node is no member';
+
 CREATE FUNCTION mgrepl.accept_log_loss() RETURNS boolean
 LANGUAGE C VOLATILE PARALLEL UNSAFE
 AS 'MODULE_PATHNAME', 'mgrepl_accept_log_loss';

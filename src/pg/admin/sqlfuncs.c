@@ -298,7 +298,9 @@ report_rank(const mg_branch *branch)
 		ereport(NOTICE,
 				(errmsg("the new branch %s ranks below the old cluster", name.text),
 				 errdetail("If that cluster runs and comes into contact with this branch, this "
-						   "branch refuses clients from then on.")));
+						   "branch refuses clients from then on."),
+				 errhint("If this node is to replace that cluster, see \"Which branch accepts "
+						 "writes\" in the manual.")));
 }
 
 /*
@@ -310,8 +312,12 @@ Datum
 mgrepl_bootstrap(PG_FUNCTION_ARGS)
 {
 	bool		force = !PG_ARGISNULL(0) && PG_GETARG_BOOL(0);
+	bool		replace = PG_NARGS() > 1 && !PG_ARGISNULL(1) && PG_GETARG_BOOL(1);
 	mg_branch	branch;
 
+	if (replace && !force)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("replace requires force")));
 	command_prepare("mgrepl.bootstrap()");
 	if (!mgrepl_clustered())
 	{
@@ -322,7 +328,7 @@ mgrepl_bootstrap(PG_FUNCTION_ARGS)
 		mgrepl_adopt_check_main();
 	}
 	mgrepl_adopt_require_capture();
-	command_run(MG_COMMAND_BOOTSTRAP, force ? "force" : "");
+	command_run(MG_COMMAND_BOOTSTRAP, replace ? "replace" : force ? "force" : "");
 	branch = current_branch();
 	if (force && branch.id != 0)
 		report_rank(&branch);

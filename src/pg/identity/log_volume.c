@@ -28,12 +28,15 @@
 #include "pg/node/shmem.h"
 #include "pg/storage/stamp.h"
 #include "pg/util/clock.h"
+#include "pg/util/extension.h"
 #include "pg/util/guc.h"
 
 /* Its note (host/log/home.h) exposes a record that was restored from a copy of the files. */
 #define HOME_DIR	"pg_logical/pgsql_tmp.mgrepl_log_home"
 
 #define MOUNT_REMEDY	"Mount the right volume. If it is permanently lost, "
+#define LOSS_NOTE \
+	"The node then joins with a new log. A commit that only the old log had is lost."
 #define RETRY_US	(60 * USECS_PER_SEC)
 
 PG_FUNCTION_INFO_V1(mgrepl_accept_log_loss);
@@ -134,6 +137,23 @@ data_belongs_to_cluster(void)
 	return belongs;
 }
 
+/* ALTER EXTENSION UPDATE needs a primary component, so the function may be out of reach. */
+static const char *
+remedy_with_consent(void)
+{
+	static char remedy[2 * MG_REASON_BYTES_MAX];
+	bool		has_function;
+
+	StartTransactionCommand();
+	has_function = mgrepl_extension_is_at_least(1, 7);
+	CommitTransactionCommand();
+	if (has_function)
+		return MOUNT_REMEDY "run SELECT mgrepl.accept_log_loss(). " LOSS_NOTE;
+	snprintf(remedy, sizeof(remedy), MOUNT_REMEDY "remove %s in the data directory. " LOSS_NOTE,
+			 mgrepl_stamp_record_path(MG_STAMP_OF_LOG));
+	return remedy;
+}
+
 bool
 mgrepl_log_volume_is_ready(MgEvidence *evidence)
 {
@@ -152,8 +172,7 @@ mgrepl_log_volume_is_ready(MgEvidence *evidence)
 
 	/* The condition has no command, because only the operator knows that a volume is lost. */
 	if (evidence->remedy == NULL)
-		evidence->remedy = MOUNT_REMEDY "run SELECT mgrepl.accept_log_loss(). The node then joins "
-			"with a new log. A commit that only the old log had is lost.";
+		evidence->remedy = remedy_with_consent();
 	return false;
 }
 

@@ -111,4 +111,17 @@ $c->wait_synced(2);
 ok($c->try(2, $insert)->{ok}, '... for good');
 stop(3);
 
+# ---- a test restore ----
+my $generation = q{SELECT left(value, 4) FROM mgrepl.status WHERE name = 'branch'};
+is($c->sql(2, $generation), '8000', 'a resumed cluster keeps its generation');
+my $data = $c->node(2)->data_dir;
+$c->node(2)->backup('drill');
+stop(2);
+rmtree($data);
+rename $c->node(2)->backup_dir . '/drill', $data or BAIL_OUT("rename: $!");
+chmod 0700, $data;
+start(2);
+$c->command(2, 'SELECT mgrepl.resume()');
+is($c->sql(2, $generation), '2000', 'a resumed backup is a copy');
+
 done_testing();

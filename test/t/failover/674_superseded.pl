@@ -106,6 +106,28 @@ like($c->try(3, $force)->{err}, qr/closes the old cluster/, 'so can one that is 
 wait_closed(1, 3);
 ok($c->try(3, 'INSERT INTO t VALUES (33)')->{ok}, '... which accepts writes again');
 is(rows(3), '1 30 31 32 33', '... and has all commits of its branch');
-$c->node($_)->stop for 1, 2, $fourth;
+$c->node($_)->stop for 1, 2;
+
+# ---- a node that has left keeps its identity, but not its rank ----
+$c->command($fourth, "SELECT mgrepl.join('gcomm://" . $c->address(3) . "')");
+$c->wait_synced($fourth);
+$c->wait_size(2, 3, $fourth);
+$c->kill_node($fourth);
+$c->wait_sql(3, 'SELECT node_state FROM mgrepl.stat_node', 'NON_PRIMARY');
+$c->command(3, 'SELECT mgrepl.leave()');
+$c->node(3)->restart;
+like($c->try(3, $force)->{err}, qr/ranks below the old cluster/,
+	'a node that has left is a copy, also after a restart');
+
+# ---- the operator declares it the replacement ----
+$c->wait_synced(3);
+$c->refuses(3, 'SELECT mgrepl.bootstrap(force => false, replace => true)', '22023',
+	qr/requires force/, 'replace needs force');
+$c->command(3, 'SELECT mgrepl.leave()');
+$c->sql(3, 'SELECT mgrepl.bootstrap(force => true, replace => true)');
+$c->wait_synced(3);
+is($c->sql(3, q{SELECT left(value, 4) FROM mgrepl.status WHERE name = 'branch'}),
+	'8004', 'replace takes the generation after that of the original');
+ok($c->try(3, 'INSERT INTO t VALUES (34)')->{ok}, '... and accepts writes');
 
 done_testing();

@@ -110,6 +110,9 @@ ok($c->wait_sql(2, q{SELECT detail FROM mgrepl.conditions WHERE condition = 'sin
 		'node "n1" has stepped aside with a full disk'), 'n2 reports commits on one disk');
 is($c->sql(2, 'SELECT sum(weight) FROM mgrepl.voters'), 3, 'n1 keeps its vote');
 ok($c->wait_sql(2, 'SELECT node IS NULL FROM mgrepl.turn', 't'), 'but not the turn');
+$c->refuses(1, 'SELECT mgrepl.bootstrap(force => true)', '55000', qr/has stepped aside/,
+	'n1 cannot be forced beside a cluster that serves');
+inserts(2, 'n2 stays open');
 free(1);
 logs(1, 'returns to the cluster because it has disk space again');
 $c->wait_synced(1);
