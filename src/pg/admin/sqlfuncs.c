@@ -317,7 +317,9 @@ mgrepl_bootstrap(PG_FUNCTION_ARGS)
 
 	if (replace && !force)
 		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("replace requires force")));
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("replace requires force"),
+				 errhint("Call mgrepl.bootstrap(force => true, replace => true).")));
 	command_prepare("mgrepl.bootstrap()");
 	if (!mgrepl_clustered())
 	{
