@@ -512,10 +512,11 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.finding = "it is absent",
 		.consequence = "the cluster tolerates fewer failures without it",
 		.clears = "when it returns or is expelled",
-		.remedy = "Start that node, or run mgreplctl doctor on it to see why it does not join. If "
-			"its machine is lost, add a node of the same name, which takes over its votes. Only if "
-			"none replaces it, run mgreplctl expel; if the nodes have no keys, also run "
-			"SELECT mgrepl.forget_member('NAME') on each member.",
+		.remedy = "Start that node, or run mgreplctl doctor on it to see why it does not join; on "
+			"an arbitrator, run mgrepl-arbitrator --status. If its machine is lost, add a node of "
+			"the same name, which takes over its votes. Only if none replaces it, run mgreplctl "
+			"expel; if the nodes have no keys, also run SELECT mgrepl.forget_member('NAME') on "
+			"each member.",
 	},
 
 	/* ---- warnings ---- */
