@@ -4,10 +4,18 @@
 #
 #   cause     gets the MgOperator and a node's number; may return a function that removes the cause
 #   raises    the conditions that it raises when it happens alone, on one node
+#   needs     the property that its layout must have; see MgLayout.pm
 #   serving   it can begin only on a node that serves
+#   together  its cause is called once, with the numbers of all its nodes
+#   nodes     it happens only to these voters
+#   harms     "side" if it leaves the other databases alone, and "cluster" if it affects all nodes
 #   destroys  the node's disk is no longer intact afterwards
 #   alone     it involves several servers, or removes votes, so nothing overlaps with it
-#   loses     it can lose acknowledged rows, because it discards what a majority of the disks has
+#   restarts  although it is alone, nodes can stop or lose power while it lasts
+#   loses     it can lose the acknowledged rows of the "other" nodes, or of "any"; or it "must"
+#   consents  once its cause is removed, the operator runs the risky steps that match this pattern
+#
+# A function that removes a cause undoes only what the cause did.  The rest is left to doctor.
 
 package MgMishaps;
 
@@ -21,15 +29,18 @@ use IO::Socket::INET;
 use List::Util qw(first);
 use MgCrc qw(crc32c);
 use MgDamage;
+use MgDisasters;
 use MgHttp;
 use MgLibpq;
 use MgLogs;
+use MgNetns ();
 use MgSeccomp qw(restricted);
+use MgWitness;
 use PostgreSQL::Test::Utils;
 
-my $log_dir = 'pgsql_tmp.mgrepl';
 my $key_file = 'pgsql_tmp.mgrepl_key';
 my @patience = qw(--timeout=20 --drain-timeout=1);
+my $left_kb = 24 * 1024;
 my $tables = 0;
 my $library;
 
@@ -48,6 +59,7 @@ INSERT INTO cold SELECT generate_series(1, 1000), 0;
 VACUUM FREEZE cold;
 CREATE DATABASE side TEMPLATE template0 ENCODING UTF8;
 SQL
+	MgWitness::setup($op);
 	$op->in('side')->sql(1,
 		"CREATE FUNCTION private() RETURNS trigger LANGUAGE c AS '$library', 'autoinc'");
 	return $op->in('side')->sql(1, <<'SQL');
@@ -97,19 +109,10 @@ sub _wrong_option
 	});
 }
 
-# Sets a parameter that the node has not set yet.  This edits the file, because the server may be down.
 sub _set
 {
-	my ($op, $i, $name, $value) = @_;
-	my $file = $op->dir($i) . '/postgresql.auto.conf';
-	my $edit = sub {
-		return if !-f $file;
-		system_or_bail('sed', '-i', $_[0], $file);
-		kill 'HUP', $op->postmaster($i) if $op->children($i, qr/checkpointer/);
-	};
-
-	$edit->("\$a $name = '$value'");
-	return sub { $edit->("/^$name = /d") };
+	my ($op, @arguments) = @_;
+	return $op->configure(@arguments);
 }
 
 # The handle follows the file if a state transfer moves it.
@@ -245,6 +248,50 @@ sub _spoil_page
 	return $undo;
 }
 
+# The node knows that it is damaged, and a page of zeros hides rows from it.  It is not rebuilt yet.
+sub _leave_damaged
+{
+	my ($op, $i) = @_;
+	my $path = $op->peek($i, q{SELECT pg_relation_filepath('documents')}) or return;
+	my $undo = _set($op, $i, 'mgrepl.auto_rebuild', 'off');
+
+	$op->while_stopped($i,
+		sub { _patch($op->dir($i) . "/$path", sub { "\0" x $MgDamage::page_bytes }) });
+	_spoil_page($op, $i);
+	return $undo;
+}
+
+# Another program takes nearly all space.
+sub _fill_disk
+{
+	my ($op, $i) = @_;
+	my $filler = $op->disk($i) . '/filler';
+	my ($free) = (run_command([ qw(df -k --output=avail), $op->disk($i) ]))[0] =~ /(\d+)/;
+
+	MgLogs::expect(qr/No space left on device/);
+	run_log([ 'fallocate', '-l', ($free - $left_kb) . 'KiB', $filler ]) if $free > $left_kb;
+	return sub { unlink $filler };
+}
+
+# As systemd's RemoveIPC does when the server's user logs out.  Only a restart helps.
+sub _remove_shared_memory
+{
+	my ($op, $i) = @_;
+	my @maps = map { eval { slurp_file("/proc/$_/maps") } // '' } $op->children($i, qr/^/);
+
+	unlink map { m{ (/dev/shm/PostgreSQL[.]\d+)$}mg } @maps or return;
+	MgLogs::expect(qr/could not remove shared memory segment/);
+	return sub { $op->while_stopped($i, sub { }) };
+}
+
+sub _stop_arbitrator
+{
+	my ($op) = @_;
+
+	$op->{judge}->kill9;
+	return sub { $op->{judge}->start };
+}
+
 sub _change_locally
 {
 	my ($op, $i) = @_;
@@ -284,7 +331,7 @@ sub _unmount_volume
 sub _later_format
 {
 	my ($op, $i) = @_;
-	my ($segment) = glob $op->dir($i) . "/$log_dir/*.seg" or return;
+	my ($segment) = glob $op->log_dir($i) . '/*.seg' or return;
 
 	return _patch($segment, sub {
 		my $header = substr($_[0], 0, 4) . pack('V', 99) . substr $_[0], 8, 52;
@@ -334,7 +381,7 @@ sub _upgrade_system
 	$op->in('side')->peek($i, q{SET mgrepl.replicate = off;
 		UPDATE pg_collation SET collversion = 'old' WHERE collname = 'own'});
 	$op->while_stopped($i, sub { append_to_file($op->dir($i) . "/$gate", '') });
-	return sub { unlink map { $op->dir($_) . "/$gate" } 1 .. 3 };
+	return sub { unlink map { $op->dir($_) . "/$gate" } $op->members };
 }
 
 sub _break_access_rules
@@ -368,29 +415,10 @@ sub _move_majority
 {
 	my ($op, $i) = @_;
 
-	$op->halt($_) for 1 .. 3;
+	$op->halt($_) for $op->members;
 	_move_data($op, $_) for $op->others($i);
-	$op->boot($_) for 1 .. 3;
+	$op->boot($_) for $op->members;
 	return;
-}
-
-# All logs are lost while the other nodes are behind, and these cannot take a copy at first.
-sub _resume_alone
-{
-	my ($op, $i) = @_;
-	my @undo = map { _set($op, $_, 'mgrepl.sst_method', 'none') } $op->others($i);
-
-	$op->suspend($_, $op->children($_, qr/mgrepl applier/)) for $op->others($i);
-	$op->sql($i, 'SET mgrepl.mode = optimistic; UPDATE cold SET n = n + 1 WHERE id = 1');
-	$op->crash($_) for $op->others($i);
-	$op->halt($i);
-	remove_tree($op->dir($_) . "/$log_dir") for 1 .. 3;
-	$op->boot($_) for 1 .. 3;
-	MgCluster::wait_for("node $i to resume", sub {
-		$op->peek($i, 'SELECT mgrepl.resume(accept_loss => true)');
-		return $op->peek($i, 'SELECT 1 FROM mgrepl.stat_node WHERE is_primary');
-	});
-	return _all_of(@undo);
 }
 
 # The running node cannot write its key file again.
@@ -410,12 +438,12 @@ sub _change_everywhere
 	my $set = sub {
 		my ($factor) = @_;
 		$op->sql($_, "SET mgrepl.replicate = off; UPDATE cold SET n = $_ * $factor WHERE id = 999")
-		  for 1 .. 3;
-		$op->sql($i, 'SELECT mgrepl.verify()');
+		  for $op->members;
 	};
 
 	$set->(1);
-	return sub { $set->(0) };
+	$op->sql($i, 'SELECT mgrepl.verify()');
+	return sub { $set->(0); $op->choose($i, 'SELECT mgrepl.verify()') };
 }
 
 # The node gets a network of its own, which has only loopback, and looks for a member elsewhere.
@@ -433,6 +461,24 @@ sub _name_means_loopback
 			'ip link set lo up && mount --bind "$0" /etc/hosts && exec "$@"', $hosts));
 }
 
+# A node waits for a log on a volume of its own, until the operator declares that log lost.
+sub _lose_log
+{
+	my ($op, $i) = @_;
+	my $needs_no_consent = sub { -d $op->log_dir($i) || $op->{kept_down}{$i} };
+
+	remove_tree($op->log_dir($i));
+	return if !$op->{log_volumes};
+	push @{ $op->{afterwards} }, sub {
+		MgCluster::wait_for("node $i to miss its log", sub {
+			$op->boot($i);
+			return $needs_no_consent->() || grep { $_ eq 'log_unusable' } $op->conditions($i);
+		});
+		$op->choose($i, 'SELECT mgrepl.accept_log_loss()') if !$needs_no_consent->();
+	};
+	return;
+}
+
 # The replacement needs a cluster that serves, so it follows the removal of all other causes.
 sub _lose_disk
 {
@@ -441,11 +487,12 @@ sub _lose_disk
 	$op->crash($i);
 	$op->{kept_down}{$i}++;
 	system('chmod', '-R', 'u+rwX', $op->dir($i));
-	remove_tree($op->dir($i));
+	remove_tree($op->dir($i), $op->log_dir($i));
 	push @{ $op->{afterwards} }, sub {
 		my ($member) = $op->others($i);
 		$op->recover;
-		$op->wait_size(2, $member);
+		$op->wait_size($op->voters - 1, $member);
+		$op->await_advice($member, 'add a node of the same name');
 		my ($token) = $op->must($member, 'invite', "n$i") =~ /(mgrepl\d:\S+)/;
 		$op->join_by_token($i, $token);
 		$op->{kept_down}{$i}--;
@@ -459,7 +506,7 @@ sub _close_for_restore
 
 	$op->sql($i, q{SELECT mgrepl.close_for_restore(value::uuid) FROM mgrepl.status
 		WHERE name = 'cluster_uuid'});
-	return sub { $op->sql($i, 'SELECT mgrepl.reopen()') };
+	return sub { $op->choose($i, 'SELECT mgrepl.reopen()') };
 }
 
 sub _fail_transfer
@@ -476,7 +523,7 @@ sub _fail_transfer
 sub _further_server
 {
 	my ($op, $create, %options) = @_;
-	my $k = $op->size > 3 ? 4 : $op->add_place;
+	my $k = $op->size > $op->{data_nodes} ? $op->size : $op->add_place;
 
 	$create->($op->dir($k));
 	$op->{options}{$k} = {
@@ -507,56 +554,6 @@ sub _new_server
 		shared_preload_libraries => 'mgrepl');
 }
 
-# The other nodes return one by one, or they would be a majority.
-sub _force_bootstrap
-{
-	my ($op, $i) = @_;
-	my ($first, $second) = $op->others($i);
-
-	$op->halt($_) for $first, $second;
-	$op->wait_condition('no_majority');
-	$op->sql($i, 'SELECT mgrepl.bootstrap(force => true)');
-	$op->boot($first);
-
-	# The second can be ahead of the new branch, and doctor then prints no command.
-	return _all_of(sub { $op->recover }, $op->keep_down($second), sub {
-		$op->wait_condition('other_branch');
-		$op->launch_sql($second, q{SELECT mgrepl.join('gcomm://} . $op->address($i) . q{')});
-	});
-}
-
-# The other nodes return to a snapshot of their disks, and continue without node $i.
-sub _restore_others
-{
-	my ($op, $i) = @_;
-	my @others = $op->others($i);
-	my %snapshot =
-	  map { $_ => PostgreSQL::Test::Utils::tempdir() } map { ($op->dir($_), $op->volume($_)) } @others;
-	my @rsync = qw(rsync -aI --inplace --delete --exclude=postmaster.pid);
-	my $continue = _all_of(map { $op->suspend_server($_) } @others);
-
-	system_or_bail(@rsync, "$_/", $snapshot{$_}) for keys %snapshot;
-	$continue->();
-	$op->recover;
-	$op->sql($i, 'CREATE TABLE new_' . ++$tables . ' ()');
-	my $epoch = $op->status($i, 'epoch');
-	$op->crash($_) for $i, @others;
-	my $start = $op->keep_down($i);
-	system_or_bail(@rsync, "$snapshot{$_}/", $_) for keys %snapshot;
-	$op->recover;
-
-	# The side with the later epoch continues.
-	while ($op->status($others[0], 'epoch') <= $epoch + 1)
-	{
-		$op->while_stopped($op->leader($others[0]), sub { });
-		$op->recover;
-	}
-	$start->();
-
-	# Only the operator can accept the loss, so doctor prints no command for it.
-	return sub { $op->launch_sql($i, 'SELECT mgrepl.rebuild()') };
-}
-
 our %all = (
 
 	# ---- commands ----
@@ -574,9 +571,12 @@ our %all = (
 	leave => { alone => 1, raises => ['not_joined'], cause => _sql('SELECT mgrepl.leave()') },
 	abandoned_restore => { alone => 1, raises => ['closed'], cause => \&_close_for_restore },
 	failed_transfer => { alone => 1, raises => ['transfer_failed'], cause => \&_fail_transfer },
-	forced_bootstrap =>
-	  { alone => 1, loses => 1, raises => [qw(other_branch two_branches)],
-		cause => \&_force_bootstrap },
+	forced_bootstrap => {
+		alone => 1, restarts => 1, loses => 'other', consents => qr/join|rebuild/,
+		raises => ['other_branch'], cause => \&MgDisasters::force_bootstrap },
+	old_site_returns => {
+		alone => 1, restarts => 1, loses => 'other', consents => qr/join|rebuild/,
+		raises => [qw(other_branch two_branches)], cause => \&MgDisasters::return_old_site },
 	donation => {
 		serving => 1, raises => ['donating'],
 		cause => sub {
@@ -586,12 +586,18 @@ our %all = (
 
 	# ---- processes ----
 	stop => {
-		raises => [qw(absent no_spare_vote)],
+		raises => ['absent'],
 		cause => sub { my ($op, $i) = @_; $op->halt($i); return $op->keep_down($i) } },
 	crash => { cause => sub { my ($op, $i) = @_; $op->crash($i); return $op->keep_down($i) } },
+	power_cut => { together => 1, cause => \&MgDisasters::cut_power },
+	power_cut_in_memory =>
+	  { alone => 1, loses => 'must', cause => \&MgDisasters::cut_power_without_durability },
+	stopped_arbitrator => {
+		needs => 'arbitrator', nodes => [3], raises => [qw(absent no_spare_vote)],
+		cause => \&_stop_arbitrator },
 	lost_majority => {
 		alone => 1, raises => ['no_majority'],
-		cause => sub { my ($op, $i) = @_; $op->crash($_) for $op->others($i); return } },
+		cause => sub { my ($op, $i) = @_; $op->crash($op->others($i)); return } },
 	smart_shutdown => { serving => 1, raises => ['stopping'], cause => \&_smart_shutdown },
 	paused_machine => { raises => ['silent'], cause => sub { $_[0]->suspend_server($_[1]) } },
 	paused_postmaster => {
@@ -602,6 +608,7 @@ our %all = (
 	paused_appliers =>
 	  { raises => [qw(commits_blocked lagging)], cause => _suspend(qr/mgrepl applier/) },
 	long_apply => { alone => 1, raises => ['long_apply'], cause => \&_apply_long },
+	removed_memory => { serving => 1, cause => \&_remove_shared_memory },
 	too_many_clients =>
 	  { serving => 1, raises => ['connections_full'], cause => \&_fill_connections },
 
@@ -623,8 +630,9 @@ our %all = (
 	removed_package => { raises => ['missing_files'], cause => _at_start(\&_remove_library) },
 	system_upgrade =>
 	  { serving => 1, raises => ['reindexing'], cause => sub { _upgrade_system(@_, 'index_waits') } },
-	failed_reindex =>
-	  { serving => 1, raises => ['unfit'], cause => sub { _upgrade_system(@_, 'index_fails') } },
+	failed_reindex => {
+		serving => 1, harms => 'side', raises => ['unfit'],
+		cause => sub { _upgrade_system(@_, 'index_fails') } },
 	bad_access_rule => { serving => 1, raises => ['restart_unsafe'], cause => \&_break_access_rules },
 	archive_without_command => {
 		alone => 1, raises => [qw(backup_needed archive_stalled)],
@@ -640,27 +648,41 @@ our %all = (
 		cause => _at_start(sub { _chmod($_[0]->dir($_[1]) . "/$key_file", '0') }) },
 	unreadable_log => {
 		raises => ['log_unusable'],
-		cause => _at_start(sub { _chmod($_[0]->dir($_[1]) . "/$log_dir", '0') }) },
+		cause => _at_start(sub { _chmod($_[0]->log_dir($_[1]), '0') }) },
 	full_disk => { raises => ['disk_full'], cause => sub { _set(@_, 'mgrepl.disk_reserve', '1TB') } },
+	filled_disk => { needs => 'small_disks', cause => \&_fill_disk },
+	filled_disk_of_pair => {
+		needs => 'arbitrator', nodes => [2], raises => [qw(stepped_aside single_copy)],
+		cause => \&_fill_disk },
 	protected_directory => { serving => 1, raises => ['apply_stalled'], cause => \&_protect_database },
 	blocked_catch_up =>
 	  { serving => 1, raises => ['joining'], cause => sub { _protect_database(@_, 1) } },
 	late_mount => { raises => ['volume_unavailable'], cause => _until_restart(\&_unmount_volume) },
+	late_log_volume => {
+		needs => 'log_volumes', together => 1, harms => 'cluster', raises => ['log_unusable'],
+		cause => \&MgDisasters::mount_logs_late },
 	read_error => { serving => 1, raises => ['damaged'], cause => \&_spoil_page },
 	bad_page => { serving => 1, destroys => 1, cause => sub { _spoil_page(@_); return } },
+	lasting_damage =>
+	  { serving => 1, destroys => 1, raises => ['damaged'], cause => \&_leave_damaged },
 	local_change =>
 	  { serving => 1, destroys => 1, raises => ['inconsistent'], cause => \&_change_locally },
 	moved_data => { cause => _at_start(\&_move_data) },
 	moved_majority =>
 	  { alone => 1, raises => [qw(identity_lost voter_lost)], cause => \&_move_majority },
-	lost_log => {
-		destroys => 1, cause => _at_start(sub { remove_tree($_[0]->dir($_[1]) . "/$log_dir"); return }) },
-	lost_logs => { alone => 1, loses => 1, raises => ['resuming'], cause => \&_resume_alone },
+	lost_log => { destroys => 1, cause => _at_start(\&_lose_log) },
+	lost_logs => {
+		alone => 1, restarts => 1, loses => 'other', consents => qr/join|rebuild/,
+		raises => ['resuming'], cause => \&MgDisasters::lose_logs },
+	all_inconsistent => {
+		alone => 1, loses => 'any', consents => qr/bootstrap|rebuild|join/, raises => ['inconsistent'],
+		cause => \&MgDisasters::write_without_library },
 	lost_key => { alone => 1, raises => ['key_unsaved'], cause => \&_block_key },
 	three_versions => { alone => 1, raises => ['copies_differ'], cause => \&_change_everywhere },
 	lost_disk => { destroys => 1, cause => \&_lose_disk },
-	restored_majority =>
-	  { alone => 1, loses => 1, raises => ['keeps_transactions'], cause => \&_restore_others },
+	restored_majority => {
+		alone => 1, loses => 'any', consents => qr/rebuild/, raises => ['keeps_transactions'],
+		cause => \&MgDisasters::restore_others },
 
 	# ---- further servers ----
 	cloned_machine => { alone => 1, raises => ['duplicate'], cause => \&_copy_server },
