@@ -259,6 +259,18 @@ is_data(const sim_host *h)
 	return h->role == MG_ROLE_DATA && !h->out;
 }
 
+/* Under the quorum rule "members", only the present members have votes. */
+static uint32_t
+votes_of(const world *w, const sim_host *h)
+{
+	const mg_view *view = w->history[w->last_view].e.view;
+	int			m = mg_view_find_name(view, h->name);
+
+	if (view->keeps_votes)
+		return h->votes;
+	return m >= 0 ? view->members[m].weight : 0;
+}
+
 /* As the host sees it: is it full, and does no majority of the present data have room? */
 static bool
 blocks_writes(const world *w, const sim_host *h)
@@ -273,7 +285,7 @@ blocks_writes(const world *w, const sim_host *h)
 		if (m->role == MG_ROLE_DATA)
 			margin += i >= 0 && w->hosts[i].room == FULL ? -(int64_t) m->weight : m->weight;
 	}
-	return h->room == FULL && h->votes > 0 && margin <= 0;
+	return h->room == FULL && votes_of(w, h) > 0 && margin <= 0;
 }
 
 /* Are the hosts other than "h" that are not aside a majority, if each needs so much room? */
@@ -288,8 +300,8 @@ others_are_majority(const world *w, const sim_host *h, int64_t room)
 		bool		counts = o != h && !o->out && !o->gone && !o->aside.is_aside &&
 			(o->role != MG_ROLE_DATA || o->room >= room);
 
-		margin += counts ? o->votes : -(int64_t) o->votes;
-		has_data = has_data || (counts && o->role == MG_ROLE_DATA && o->votes > 0);
+		margin += counts ? votes_of(w, o) : -(int64_t) votes_of(w, o);
+		has_data = has_data || (counts && o->role == MG_ROLE_DATA && votes_of(w, o) > 0);
 	}
 	return has_data && margin > 0;
 }
@@ -474,13 +486,13 @@ fill_disks(world *w)
 	int64_t		margin = 0;
 
 	for (int i = 0; i < w->n; i++)
-		margin += is_data(&w->hosts[i]) ? w->hosts[i].votes : 0;
+		margin += is_data(&w->hosts[i]) ? votes_of(w, &w->hosts[i]) : 0;
 	for (int k = 0; k < w->n; k++)
 	{
 		sim_host   *h = &w->hosts[(first + k) % w->n];
 
 		h->room = margin > 0 || percent(w, 15) ? FULL : percent(w, 15) ? TIGHT : AMPLE;
-		margin -= is_data(h) ? 2 * (int64_t) h->votes : 0;
+		margin -= is_data(h) ? 2 * (int64_t) votes_of(w, h) : 0;
 	}
 	(void) run_until(w, MG_STEP_ASIDE_DELAY_US + between(w, 0, 400 * MS), NULL);
 	for (sim_host *h = w->hosts; h < w->hosts + w->n; h++)
@@ -498,7 +510,7 @@ lose_arbitrators(world *w)
 	int64_t		margin = 0;
 
 	for (const sim_host *h = w->hosts; h < w->hosts + w->n; h++)
-		margin += is_data(h) ? h->votes : -(int64_t) h->votes;
+		margin += is_data(h) ? votes_of(w, h) : -(int64_t) votes_of(w, h);
 	if (margin <= 0)
 		return;
 	for (sim_host *h = w->hosts; h < w->hosts + w->n; h++)
@@ -559,7 +571,8 @@ space_scene(world *w)
 	sim_host   *aside = NULL;
 
 	for (int i = 0; i < w->n; i++)
-		has_arbitrator |= w->hosts[i].role == MG_ROLE_ARBITRATOR && w->hosts[i].votes > 0;
+		has_arbitrator |= w->hosts[i].role == MG_ROLE_ARBITRATOR &&
+			votes_of(w, &w->hosts[i]) > 0;
 	if (!has_arbitrator || w->changes_rule || view->n_absent > 0 ||
 		w->volatile_percent > 0 || w->has_liar ||
 		mg_mix64(w->seed ^ UINT64_C(0x7370616365)) % 4 == 0)
