@@ -171,7 +171,8 @@ find_leader(mg_resume *r)
 			return MG_RESUME_RUNNING;
 		}
 		(void) blocked_by(r, n->report.name, "is in a running cluster on another branch",
-						  "To move this node there, call mgrepl.join() with that node's address.");
+						  "Decide which branch to keep. mgrepl.join() with that node's address "
+						  "moves this node there, and gives up the commits of its own branch.");
 		result = MG_RESUME_REFUSED;
 	}
 	return result;

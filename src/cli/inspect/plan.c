@@ -215,6 +215,26 @@ check_step(cli_plan *plan, plan_step *step, PGconn *conn)
 
 /* ---- the steps ---- */
 
+/* Without the node's own checks, any command that moves it can lose commits. */
+static void
+classify_old_step(plan_step *step)
+{
+	static const char *const stages[][2] = {
+		{"SELECT mgrepl.resume(", "start"}, {"SELECT mgrepl.join(", "return"},
+		{"SELECT mgrepl.rebuild(", "replace"}
+	};
+
+	step->is_unchecked = strncmp(step->command, "mgreplctl ", strlen("mgreplctl ")) != 0;
+	step->stage = "local";
+	for (size_t i = 0; i < sizeof(stages) / sizeof(stages[0]); i++)
+		if (strncmp(step->command, stages[i][0], strlen(stages[i][0])) == 0)
+		{
+			step->stage = stages[i][1];
+			step->loss = "first make sure that all writeset logs are mounted, and that another "
+				"node has this one's commits";
+		}
+}
+
 static void
 add_step(cli_plan *plan, const PGresult *rows, int row, PGconn *conn)
 {
@@ -226,10 +246,7 @@ add_step(cli_plan *plan, const PGresult *rows, int row, PGconn *conn)
 	step->loss = PQgetvalue(rows, row, COL_LOSS);
 	step->stage = PQgetvalue(rows, row, COL_STAGE);
 	if (PQgetisnull(rows, row, COL_STAGE))
-	{
-		step->is_unchecked = strncmp(step->command, "mgreplctl ", strlen("mgreplctl ")) != 0;
-		step->stage = strcmp(step->command, "SELECT mgrepl.resume()") == 0 ? "start" : "local";
-	}
+		classify_old_step(step);
 	snprintf(step->obstacle.error, sizeof(step->obstacle.error), "%s",
 			 PQgetvalue(rows, row, COL_ERROR));
 	snprintf(step->obstacle.hint, sizeof(step->obstacle.hint), "%s",

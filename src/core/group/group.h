@@ -331,7 +331,7 @@ typedef struct mg_peer
 	bool		claimed;		/* a node has asked to join under its name since it last spoke; that proves nothing */
 	mg_seqno	joined_at;		/* flow control waits for it only once it has committed this */
 	int64_t		gone_us;		/* MG_PEER_GONE: since when */
-	bool		only_addressed; /* MG_PEER_GONE: it was made for addressed messages */
+	bool		only_addressed; /* MG_PEER_GONE: only for addressed messages, not for join requests */
 	mg_line		line;
 	mg_route	route;
 	mg_peer_batch batch;

@@ -15,6 +15,7 @@
 #include "utils/builtins.h"
 #include "utils/resowner.h"
 
+#include "core/branch.h"
 #include "pg/admin/condition_view.h"
 #include "pg/admin/donor_check.h"
 #include "pg/admin/sqlfuncs.h"
@@ -56,7 +57,7 @@ typedef struct Step
 
 /* ---- commands ---- */
 
-/* These conditions name no command, because their remedy gives up commits. */
+/* Returns the command that gives up commits, for a finding that proposes none. */
 static const char *
 command_with_consent(const MgNodeFinding *item)
 {
@@ -147,6 +148,14 @@ is_still_needed(const mg_resume_report *own)
 	return (own->flags & MG_RESUME_HAS_LEADER) != 0 && (own->flags & MG_RESUME_DIFFERS) != 0;
 }
 
+/* Is that node on an earlier generation, such as the cluster that this node's branch has closed? */
+static bool
+is_outranked(const MgSurveyNode *node, const mg_resume_report *own)
+{
+	return !node->has_taken_over &&
+		mg_branch_generation(node->report.branch) < mg_branch_generation(own->branch);
+}
+
 /* Returns the nodes through which the step can return.  The node's own branch has precedence. */
 static List *
 find_running(Step *step, const MgSurvey *survey)
@@ -160,7 +169,8 @@ find_running(Step *step, const MgSurvey *survey)
 		const MgSurveyNode *node = &survey->nodes[i];
 
 		if (!is_running(node) ||
-			(step->address[0] != '\0' && strcmp(node->report.address, step->address) != 0))
+			(step->address[0] != '\0' ? strcmp(node->report.address, step->address) != 0 :
+			 is_outranked(node, &survey->nodes[0].report)))
 			continue;
 		if (node->report.branch == survey->nodes[0].report.branch)
 			on_own = lappend(on_own, unconstify(MgSurveyNode *, node));
@@ -184,6 +194,9 @@ loss_of_return(const Step *step, const mg_resume_report *own, const MgSurveyNode
 	if (step->condition == MG_COND_KEEPS_TRANSACTIONS)
 		return "this node has transactions that the cluster lacks; they remain only in its kept "
 			"old data";
+	if (is_outranked(member, own))
+		return "that node is on a copy, or on a branch that this node's has replaced; commits that "
+			"are only on this node's branch are given up";
 	if (step->action == ACTION_REBUILD)
 		return "changes that are only in this node's data are given up";
 	if (own->branch != member->report.branch)
@@ -237,7 +250,8 @@ plan_return(Step *step, const MgSurvey *survey, const List *running)
 							 "members are SYNCED.", "the cluster still needs this node");
 		return;
 	}
-	if (step->action == ACTION_REBUILD || step->condition == MG_COND_TRANSFER_FAILED)
+	if (step->action == ACTION_REBUILD || step->condition == MG_COND_TRANSFER_FAILED ||
+		step->loss != NULL)
 		check_transfer(step, running);
 }
 
@@ -369,7 +383,7 @@ put_step(ReturnSetInfo *rsinfo, const char *node, const Step *step)
 	tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
 }
 
-/* The command of a condition of the whole cluster is for any member, so it is for this node. */
+/* A condition of the whole cluster becomes a step of this node. */
 Datum
 mgrepl_plan_steps(PG_FUNCTION_ARGS)
 {
