@@ -19,6 +19,7 @@
 #include "pg/ddl/plan/databases.h"
 #include "pg/ddl/reconcile/before.h"
 #include "pg/ddl/reconcile/built_on.h"
+#include "pg/ddl/reconcile/digest.h"
 #include "pg/ddl/reconcile/inlined.h"
 #include "pg/ddl/reconcile/kept_rows.h"
 #include "pg/ddl/reconcile/old_rows.h"
@@ -283,6 +284,8 @@ remedy_error(ErrorData *error, RawStmt *raw, const char *sql)
 	FreeErrorData(error);
 	if (remedy->flags & NEW_COMMAND)
 		CommandCounterIncrement();
+	if (remedy->flags & DIVERGES)
+		mgrepl_digest_expects_difference = true;
 	raw->stmt = failure.stmt;
 	return raw->stmt != NULL && !(remedy->flags & FINAL);
 }
@@ -294,6 +297,7 @@ mgrepl_ddl_run(const char *sql)
 {
 	ListCell   *lc;
 
+	mgrepl_digest_expects_difference = false;
 	foreach(lc, pg_parse_query(sql))
 	{
 		RawStmt    *raw = lfirst_node(RawStmt, lc);

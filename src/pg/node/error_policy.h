@@ -5,10 +5,10 @@
  * to an action.  The callers only execute that action.  The table keeps these invariants:
  *
  * - Only a permanent error, in the writeset's turn, can make a node leave or start a vote.
- * - A node whose data is in doubt starts no vote.  In a trial, it refuses only for a reader, another
- *	 result, other time zone rules, or a permanent error while it lacks a volume.  After other
- *	 errors it abstains or objects.  An objection still prevails if the others are no majority, as
- *	 with two data nodes.
+ * - A node whose data is in doubt starts no vote.  In a trial, it refuses only for a reader,
+ *	 another result, other time zone rules, or a permanent error while it lacks a volume.  After
+ *	 other errors it abstains or objects.  An objection still prevails if the others are no
+ *	 majority, as with two data nodes.
  *
  * These functions depend only on their arguments.  They allocate no memory and raise no error.
  * See docs/decisions/0111-work-for-other-nodes.md.

@@ -60,6 +60,9 @@ is(result(create_index('raise', 'CONCURRENTLY'), 3), '40P01',
 $c->sql(1, "DROP INDEX i$indexes");
 
 # ---- a damaged minority ----
+
+# An index that node 3 cannot build stays invalid there.
+$c->may_differ(qr/^n3: index public\.i\d+ has a different definition/);
 MgDamage::make_damaged($c, 3);
 is(result(create_index('exit'), 3), 'ok', 'a damaged node does not refuse then');
 $c->sql(1, "DROP INDEX i$indexes");
@@ -70,13 +73,25 @@ is($c->sql(2, "SELECT indisvalid FROM pg_index WHERE indexrelid = 'i$indexes'::r
 	't', 'and the intact nodes have the index');
 $c->sql(1, "DROP INDEX i$indexes");
 
+append_to_file($c->node(3)->data_dir . '/fault', '');
+$c->sql(1, create_index('fail'));
+$c->settle;
+unlink $c->node(3)->data_dir . '/fault';
+is($c->sql(3, "SELECT indisvalid FROM pg_index WHERE indexrelid = 'i$indexes'::regclass"),
+	'f', 'it does not leave for an index that it cannot build');
+$c->sql(1, "DROP INDEX i$indexes");
+
 # ---- a damaged majority with a donor ----
 MgDamage::make_damaged($c, 2);
 is(result(create_index('differ'), 2, 3), '55000', 'damaged nodes refuse another result');
 
 # ---- all nodes are damaged ----
 MgDamage::make_damaged($c, 1);
+
+# The providers note a little later that no other member offers a service.
 MgDamage::wait_named($c, $_, 'n1 n2 n3') for $c->all;
+$c->wait_sql($_, q{SELECT NOT 'work' = ANY (forbids) FROM mgrepl.conditions
+	WHERE is_self AND condition = 'damaged'}) for $c->all;
 is(result(create_index('fail'), 2, 3), '22012', 'without a donor, a damaged majority refuses');
 is(result(create_index('fail')), 'ok', 'and confirms what it can apply');
 $c->sql(1, "DROP INDEX i$indexes; DROP TABLE spoiled_1, spoiled_2");

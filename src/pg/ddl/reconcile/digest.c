@@ -67,6 +67,8 @@
 
 #define PARTS_MAX		UINT8_MAX
 
+bool		mgrepl_digest_expects_difference = false;
+
 /* Of the innermost statement that runs; NULL: none. */
 static MgTouched *touched = NULL;
 
@@ -500,9 +502,11 @@ mgrepl_digest_compare(const mg_reader *r)
 {
 	bool		by_result = has_result;
 	bool		is_nested = by_result && mgrepl_result_is_nested(result);
+	bool		must_agree = mgrepl_is_damaged() && !mgrepl_digest_expects_difference;
 	ErrorData  *error;
 
 	has_result = false;
+	mgrepl_digest_expects_difference = false;
 
 	/* No statement has run here if the origin's has done nothing. */
 	mgrepl_digest_begin_applied();
@@ -524,7 +528,7 @@ mgrepl_digest_compare(const mg_reader *r)
 		mgrepl_environment_suspect_release();
 	else if (mgrepl_environment_difference() == NULL)
 		mgrepl_trial_differs = true;
-	if (mgrepl_in_trial() || mgrepl_environment_difference() != NULL || mgrepl_is_damaged())
+	if (mgrepl_in_trial() || mgrepl_environment_difference() != NULL || must_agree)
 		mgrepl_rethrow(error);
 	mgrepl_count(MG_COUNTER_DEFINITIONS_DIFFER, 1);
 	ereport(LOG,

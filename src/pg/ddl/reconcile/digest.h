@@ -61,4 +61,7 @@ extern void mgrepl_digest_begin_applied(void);
 extern void mgrepl_digest_note_result(const mg_reader *r);
 extern void mgrepl_digest_compare(const mg_reader *r);
 
+/* Applier: a remedy has left the last statement's index invalid.  No node leaves for that. */
+extern bool mgrepl_digest_expects_difference;
+
 #endif							/* MGREPL_DDL_RECONCILE_DIGEST_H */
