@@ -15,6 +15,7 @@ use MgWitness;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+my $control_attempts = 5;
 my $tables = 0;
 
 # ---- power cuts ----
@@ -31,13 +32,24 @@ sub cut_power
 	return sub { $_->() for @start };
 }
 
-# The control: the same cut must lose a commit that did not wait for a flush.
+# The control: the same cut must lose a commit that did not wait for a flush.  The stall can catch a
+# provider that saves its state after a new view.  Nothing commits then, so the cut is repeated.
 sub cut_power_without_durability
 {
 	my ($op, $i) = @_;
 	my @reset = map { $op->configure($_, 'mgrepl.durability', 'memory') } $op->members;
+	my $has_committed;
+	my $await_commit =
+	  sub { $has_committed = eval { $op->{load}->wait_for_ack($i, MgLoad::now(), 2) } };
 
-	MgPower::cut($op, sub { $op->{load}->wait_for_ack($i, MgLoad::now()) }, shuffle $op->members);
+	for (1 .. $control_attempts)
+	{
+		$op->{load}->wait_for_ack($i, MgLoad::now());
+		MgPower::cut($op, $await_commit, shuffle $op->members);
+		last if $has_committed;
+		$op->recover;
+		MgCluster::think_time(3);
+	}
 	$_->() for @reset;
 	return;
 }

@@ -35,7 +35,7 @@ sub titles
 {
 	return MgScenarios::singles() if ($ENV{ONLY} // '') eq 'each';
 	return split ' ', $ENV{ONLY} if $ENV{ONLY};
-	return 'three/power_cut:3' if !$ENV{SEEDS} && !$ENV{MGREPL_LONG};
+	return 'three/power_cut:1,2,3' if !$ENV{SEEDS} && !$ENV{MGREPL_LONG};
 
 	my $first = $ENV{FIRST} || MgSeed::init();
 	return $MgScenarios::control,
