@@ -196,7 +196,9 @@ put_notice(mg_node *node, int i, uint64_t whom, uint8_t flags)
 	if (i < 0)
 		return;
 	MG_ASSERT((flags & NOTICE_INVITES) == 0 || whom != 0);
-	if (mg_leader_is_there(node) && mg_node_superseded_by(node) == NULL)
+
+	/* Diverged members can keep a leader among themselves, but they serve nothing. */
+	if (mg_leader_is_there(node) && !node->differs && mg_node_superseded_by(node) == NULL)
 		flags |= NOTICE_PRIMARY;
 	encode_notice(node, i, node->config.address, &node->branches.own, whom, flags);
 }
