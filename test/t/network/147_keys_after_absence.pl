@@ -128,7 +128,12 @@ for (
 	my ($setting, $value, $before) = @$_;
 	restart_with("mgrepl.$setting = '$value'\n");
 	$c->wait_sql(1, qq{SELECT value ^@ 'mgrepl.$setting is "$value"' FROM mgrepl.status WHERE name = 'node_state_reason'});
-	my $said = MgCluster::tool('', 'doctor', '-h', '127.0.0.1', '-p', $c->node(1)->port, '-U', $MgCluster::superuser)->{out};
+
+	# The members can reach the node at its old address, until they have learned the new one.
+	my $said = MgCluster::wait_for('doctor to find the node outside', sub {
+		my $out = MgCluster::tool('', 'doctor', '-h', '127.0.0.1', '-p', $c->node(1)->port, '-U', $MgCluster::superuser)->{out};
+		return $out =~ /^n1: it is not in the primary component/m && $out;
+	});
 	like($said, qr/^n1: .*$before.*\n.*\n  do: .*mgrepl\.$setting/, "the status and the doctor name a wrong mgrepl.$setting");
 	unlike($said, qr/bootstrap/, '... and the doctor suggests no bootstrap');
 	unlike($said, qr/^n[23]: it is joining/m, '... and does not blame the members');

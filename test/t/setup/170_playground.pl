@@ -52,6 +52,7 @@ is(tool('playground', $dir)->{exit}, 5, 'its directory is not used again');
 
 is(sql(2, 'SHOW mgrepl.databases'), '*', 'all databases are replicated');
 is(sql(1, 'CREATE TABLE t (id int PRIMARY KEY, v text)'), '', 'a table is made on one');
+my $before = sql(1, "SELECT value FROM mgrepl.status WHERE name = 'committed_seqno'");
 is(sql(1, "INSERT INTO t SELECT g, 'x' FROM generate_series(1, 10) g"), '', 'and filled');
 my $seqno = sql(1, "SELECT value FROM mgrepl.status WHERE name = 'committed_seqno'");
 is(sql(2, "SELECT mgrepl.wait_for_seqno($seqno, 60000)"), 't', 'the other one has it');
@@ -83,7 +84,10 @@ for my $how ('of a server that runs', 'of one that does not')
 	$r = tool('log', "$dir/n1");
 	like($r->{out}, qr/^\d+  members: n1 \(leader\), n2$/m, "$how: members");
 	like($r->{out}, qr/^    postgres${in}: CREATE TABLE t /m, "$how: a statement");
-	like($r->{out}, qr/^$seqno  \d{4}-\d\d-\d\d [\d:]+  n1, \d+ bytes\n    public\.t${in}: INSERT 10$/m, "$how: rows");
+
+	# Background verification can commit right before or after the INSERT.
+	my $possible = join '|', $before + 1 .. $seqno;
+	like($r->{out}, qr/^(?:$possible)  \d{4}-\d\d-\d\d [\d:]+  n1, \d+ bytes\n    public\.t${in}: INSERT 10$/m, "$how: rows");
 	like($r->{out}, qr/  n2, \d+ bytes\n    public\.t${in}: UPDATE 3$/m, "$how: those of another node");
 	$r = tool('log', "--from=$seqno", "--to=$seqno", "$dir/n1");
 	is(scalar(() = $r->{out} =~ /^\d/mg), 1, "$how: one seqno");
