@@ -659,7 +659,9 @@ branch_split_scene(world *w)
 	connect_strays(w, pick_main_member(w, 0));
 	fault_run_for(w, between(w, 0, 2 * SECOND));
 	restart_some(w, 25);
-	fault_run_for(w, settle_us);
+
+	/* A copy holds a restarted member back, and that closes others only when it has a leader. */
+	fault_run_for(w, w->suspect_us + MG_GONE_US + settle_us);
 	check_one_branch_writes(w);
 
 	TRACE(w, -1, "the branches lose contact");
