@@ -15,6 +15,7 @@
 #include "bgworkers/probe.h"
 #include "bgworkers/worker.h"
 #include "host/os/clock.h"
+#include "pg/condition/login_test.h"
 #include "pg/condition/store.h"
 #include "pg/node/shmem.h"
 #include "pg/util/own_server.h"
@@ -35,8 +36,6 @@ static struct
 	int64		connect_at_ms;
 	int64		silent_since_ms;	/* 0: the postmaster has answered */
 }			probe = {.fd = -1};
-
-static emit_log_hook_type prev_emit_log = NULL;
 
 /* ---- the postmaster ---- */
 
@@ -98,25 +97,12 @@ test_postmaster(int64 now_ms)
 
 /* ---- a login ---- */
 
-/* A request to terminate this worker says nothing about logins. */
-static void
-note_login_error(ErrorData *error)
-{
-	if (error->elevel >= ERROR &&
-		ERRCODE_TO_CATEGORY(error->sqlerrcode) != ERRCODE_OPERATOR_INTERVENTION)
-		(void) mgrepl_condition_raise(MG_COND_LOGINS_FAIL, (MgEvidence) {.detail = error->message});
-	if (prev_emit_log != NULL)
-		prev_emit_log(error);
-}
-
 void
 mgrepl_health_probe_main(const MgWork *work)
 {
-	prev_emit_log = emit_log_hook;
-	emit_log_hook = note_login_error;
+	mgrepl_login_test_begin();
 	mgrepl_worker_connect();
-	emit_log_hook = prev_emit_log;
-	(void) mgrepl_condition_clear(MG_COND_LOGINS_FAIL);
+	mgrepl_login_test_passed();
 }
 
 /* Without a slot for the worker there is no result, and an old one must not close the node. */

@@ -28,6 +28,20 @@ static struct
 	bool		has_caught_up;	/* in this process, so the gaps are closed */
 }			state;
 
+static MgMembership
+membership(void)
+{
+	const mg_node *node = mgrepl_me.node;
+
+	return (MgMembership) {
+		.branch = mg_node_branch(node),
+		.view = mg_node_view(node),
+		.is_member = mg_node_self(node) != 0,
+		.is_joining = mg_state_is_joining(mg_node_get_state(node)),
+		.is_synced = mg_state_is_synced(mg_node_get_state(node))
+	};
+}
+
 static void
 answer(bool ok, const char *message, const char *hint)
 {
@@ -152,7 +166,7 @@ follow(const char *address, const mg_view *voters)
 	 * Follow even if the voters could not be saved, or one bad disk would prevent the resume.  The
 	 * founder has saved them.  This node can then commit alone only if its view shrinks to itself.
 	 */
-	(void) mgrepl_awaited_begin(mgrepl_me.node, voters);
+	(void) mgrepl_awaited_begin(membership(), voters);
 	ereport(LOG, (errmsg("mgrepl: resuming the cluster from the node at %s", address)));
 	mgrepl_me.evicted = true;	/* the join needs a new core */
 	rejoin_at(address);
@@ -164,12 +178,12 @@ follow(const char *address, const mg_view *voters)
 static void
 found(const mg_view *voters)
 {
-	if (!mgrepl_awaited_begin(mgrepl_me.node, voters))
+	if (!mgrepl_awaited_begin(membership(), voters))
 		return;
 	ereport(LOG, (errmsg("mgrepl: resuming the cluster from this node, the most advanced voter")));
 	mgrepl_me.evicted = true;	/* the bootstrap needs a new core */
 	mgrepl_provider_bootstrap(true, true);
-	mgrepl_awaited_tend(mgrepl_me.node);
+	mgrepl_awaited_tend(membership());
 }
 
 static void
@@ -215,7 +229,7 @@ static void
 take_forced_bootstrap(void)
 {
 	if (!mgrepl_me.asked && is_asked(MG_COMMAND_BOOTSTRAP) &&
-		mgrepl_shared->command.argument[0] != '\0' && mgrepl_awaited_give_up(mgrepl_me.node))
+		mgrepl_shared->command.argument[0] != '\0' && mgrepl_awaited_give_up(membership()))
 		answer(true, "", "this node no longer waits for the other voters, so its commits are on "
 			   "a minority of the former disks");
 }
@@ -258,7 +272,7 @@ mgrepl_provider_tend_resume(void)
 		mgrepl_flag_file_set(mgrepl_gcache_dir, LEFT_FILE, false);
 	}
 	close_gaps(view);
-	mgrepl_awaited_tend(mgrepl_me.node);
+	mgrepl_awaited_tend(membership());
 	take_forced_bootstrap();
 	if (mgrepl_me.now < state.tick_at)
 		return;

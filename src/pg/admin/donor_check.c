@@ -126,7 +126,9 @@ mgrepl_check_donor(PG_FUNCTION_ARGS)
 	InitMaterializedSRF(fcinfo, 0);
 	if (!mgrepl_donor_check(text_to_cstring(PG_GETARG_TEXT_PP(0)), false, &trouble))
 	{
-		Datum		values[] = {CStringGetTextDatum(trouble.error), CStringGetTextDatum(trouble.hint)};
+		Datum		values[] = {
+			CStringGetTextDatum(trouble.error), CStringGetTextDatum(trouble.hint)
+		};
 		bool		nulls[] = {false, false};
 
 		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);

@@ -40,9 +40,9 @@ count_voters(const mg_view *view)
 }
 
 static bool
-applies_to(const mg_node *node)
+applies_to(MgMembership node)
 {
-	const mg_branch *branch = mg_node_branch(node);
+	const mg_branch *branch = node.branch;
 
 	return awaited.voters.n > 0 &&
 		(branch->id == awaited.parent ? awaited.includes_parent : branch->parent == awaited.parent);
@@ -102,7 +102,7 @@ mgrepl_awaited_load(void)
 }
 
 bool
-mgrepl_awaited_begin(const mg_node *node, const mg_view *voters)
+mgrepl_awaited_begin(MgMembership node, const mg_view *voters)
 {
 	mg_buf		bytes = {0};
 	bool		is_saved;
@@ -117,7 +117,7 @@ mgrepl_awaited_begin(const mg_node *node, const mg_view *voters)
 	}
 	if (!awaited.includes_parent)
 		awaited.voters = *voters;
-	awaited.parent = mg_node_branch(node)->id;
+	awaited.parent = node.branch->id;
 
 	mg_buf_put_u16(&bytes, AWAITED_VERSION);
 	mg_buf_put_u64(&bytes, awaited.parent);
@@ -133,29 +133,27 @@ mgrepl_awaited_begin(const mg_node *node, const mg_view *voters)
 }
 
 void
-mgrepl_awaited_tend(const mg_node *node)
+mgrepl_awaited_tend(MgMembership node)
 {
-	const mg_view *view = mg_node_view(node);
+	const mg_view *view = node.view;
 	bool		holds;
 
 	/* A node that is catching up can still have a view of the parent branch. */
-	if (awaited.voters.n > 0 && mg_state_is_synced(mg_node_get_state(node)) &&
+	if (awaited.voters.n > 0 && node.is_synced &&
 		(!applies_to(node) || count_voters(view) >= count_voters(&awaited.voters)))
 		forget();
-	holds = applies_to(node) && mg_node_self(node) != 0 && !has_majority(view);
+	holds = applies_to(node) && node.is_member && !has_majority(view);
 	if (holds != mgrepl_condition_is_raised(MG_COND_RESUMING))
 		mgrepl_condition_set(MG_COND_RESUMING, holds, (MgEvidence) {0});
 }
 
 bool
-mgrepl_awaited_give_up(const mg_node *node)
+mgrepl_awaited_give_up(MgMembership node)
 {
-	mg_node_state state = mg_node_get_state(node);
-	bool		only_waits = mgrepl_condition_is_raised(MG_COND_RESUMING) &&
-		mg_state_is_synced(state);
+	bool		only_waits = mgrepl_condition_is_raised(MG_COND_RESUMING) && node.is_synced;
 
 	/* Any other member of a running cluster refuses the bootstrap, and still needs the voters. */
-	if (only_waits || (!mg_state_is_synced(state) && !mg_state_is_joining(state)))
+	if (only_waits || (!node.is_synced && !node.is_joining))
 		forget();
 	mgrepl_awaited_tend(node);
 	return only_waits;

@@ -14,7 +14,18 @@
 
 #include "postgres.h"
 
-#include "core/node.h"
+#include "core/branch.h"
+#include "core/wire.h"
+
+/* The node's place in its cluster */
+typedef struct MgMembership
+{
+	const mg_branch *branch;
+	const mg_view *view;
+	bool		is_member;
+	bool		is_joining;
+	bool		is_synced;
+} MgMembership;
 
 extern void mgrepl_awaited_load(void);
 
@@ -22,15 +33,15 @@ extern void mgrepl_awaited_load(void);
  * Awaits these voters on the branch that will succeed the node's present one.  Returns false, and
  * logs the reason, if that could not be saved.
  */
-extern bool mgrepl_awaited_begin(const mg_node *node, const mg_view *voters);
+extern bool mgrepl_awaited_begin(MgMembership node, const mg_view *voters);
 
 /* Raises or clears the condition.  Call this before a new state or view is published. */
-extern void mgrepl_awaited_tend(const mg_node *node);
+extern void mgrepl_awaited_tend(MgMembership node);
 
 /*
  * Call this before a forced bootstrap, by which the operator continues without the other voters.
  * Returns true if this node was in a cluster that only waited for them, so nothing is left to do.
  */
-extern bool mgrepl_awaited_give_up(const mg_node *node);
+extern bool mgrepl_awaited_give_up(MgMembership node);
 
 #endif							/* MGREPL_IDENTITY_AWAITED_H */

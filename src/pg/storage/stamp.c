@@ -14,6 +14,7 @@
 #include "common/string.h"
 #include "storage/fd.h"
 
+#include "core/base.h"
 #include "host/os/statefile.h"
 #include "pg/storage/stamp.h"
 
@@ -237,7 +238,7 @@ mgrepl_stamp_state_text(MgVolumeState state)
 		[MG_STAMP_INCOMPLETE] = "may lack writes, because another volume was in its place",
 	};
 
-	Assert(state != MG_STAMP_GOOD);
+	MG_ASSERT(state != MG_STAMP_GOOD);
 	return texts[state];
 }
 
