@@ -61,7 +61,7 @@ my $idle_pid = $idle->pid;
 my $drain = IPC::Run::start([ qw(mgreplctl drain --timeout=0), @at ], '>&', \$out);
 ok(MgCluster::has_ended($idle->pid), 'after the timeout, an idle session is closed');
 is($c->sql(1, 'SELECT mgrepl.close_idle_session(' . $busy->pid . ')'), 'f', '... but no other');
-$c->wait_sql(1, 'SHOW mgrepl.drain', 'close');
+MgCluster::wait_for('the last resort', sub { $drain->pump_nb; $out =~ /between transactions:/ });
 ok($busy->run('INSERT INTO t DEFAULT VALUES\; COMMIT\; BEGIN')->{ok}, 'a query string is not cut');
 $busy->start('INSERT INTO t DEFAULT VALUES; COMMIT');
 ok($drain->finish, 'drain succeeds') or diag($out);
