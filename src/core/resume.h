@@ -64,7 +64,7 @@ typedef struct mg_resume_request
 	mg_resume_step step;
 	char		founder[MG_NAME_BYTES_MAX];
 	char		address[MG_ADDRESS_BYTES_MAX];	/* of the founder */
-	bool		is_check;		/* it never gets beyond ASK; this is not sent */
+	bool		is_check;		/* a check ends after ASK; other nodes do not get this flag */
 } mg_resume_request;
 
 typedef struct mg_resume_node

@@ -160,7 +160,7 @@ mg_step_aside_receive(mg_step_aside *s, const mg_node *node, const void *bytes, 
 	if (m.kind == SERVES || m.kind == HAS_NO_MAJORITY)
 		take_answer(s, &m);
 
-	/* A node that is aside itself, or is catching up with a leader, cannot tell. */
+	/* A node that is aside or catching up cannot tell whether writes work, so it is silent. */
 	if (m.kind != QUESTION || s->is_aside ||
 		(!serves && !node->differs && mg_leader_is_there(node)))
 		return false;

@@ -9,7 +9,7 @@
 #include "cli/command.h"
 
 #define FINISH_S		10		/* open transactions get at least this long after the timeout */
-#define IDLE_S			5		/* before that time, only idle sessions are closed for this long */
+#define IDLE_S			5		/* idle sessions are closed for this long before any refusal */
 
 #define CLIENTS \
 	" FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()" \

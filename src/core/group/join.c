@@ -497,7 +497,10 @@ mg_on_bootstrap(mg_node *node, const mg_input *in)
 	mg_seqno	kept = node->appended > node->position ? node->appended : node->position;
 	bool		new_cluster = mg_uuid_is_zero(&node->uuid) && node->position == 0;
 
-	/* A node that has left without consent keeps its identity.  The last member left nobody. */
+	/*
+	 * A node that has left can still have its identity, but counts as a member only if it was the
+	 * last one.
+	 */
 	bool		was_member = node->self != 0 && ((in->flags & MG_BOOTSTRAP_LEFT) == 0 || others == 0);
 
 	node->answer_due = true;
