@@ -42,6 +42,7 @@
 #include "pg/ddl/local_changes.h"
 #include "pg/ddl/origin.h"
 #include "pg/ddl/plan/persistence.h"
+#include "pg/ddl/plan/replicated_database.h"
 #include "pg/ddl/plan/shared.h"
 #include "pg/ddl/reconcile/indexes.h"
 #include "pg/ddl/reconcile/inlined.h"
@@ -289,6 +290,7 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	}
 	if (mgrepl_clustered() && mgrepl_rolling_run(&call))
 		return;
+	mgrepl_database_vacate_here(parsetree);
 	if (!mgrepl_clustered() || !mgrepl_replicate)
 	{
 		bool		in_steps = mgrepl_replicate && !RecoveryInProgress() && !IsInTransactionBlock(context == PROCESS_UTILITY_TOPLEVEL) &&

@@ -90,6 +90,24 @@ is($c->sql($_, q{SET mgrepl.mode = optimistic; SELECT datdba::regrole FROM pg_da
 in(1, 'own', 'SET ROLE app; CREATE TABLE mine ()');
 everywhere('own', $values, 'inherited', 'template1 is replicated');
 
+# ---- statements for one node, while the applier of the last write is still connected ----
+my $tablespaces = 'SET allow_in_place_tablespaces = on; SET mgrepl.replicate = off';
+$c->sql(2, "$tablespaces; CREATE TABLESPACE cold LOCATION ''");
+for my $tablespace (qw(cold pg_default))
+{
+	in(1, 'own', 'INSERT INTO mine DEFAULT VALUES');
+	$c->settle;
+	ok($c->try(2, "ALTER DATABASE own SET TABLESPACE $tablespace")->{ok},
+		"a database that was just written moves to $tablespace");
+}
+$c->sql(2, "$tablespaces; DROP TABLESPACE cold");
+everywhere('own', 'SELECT count(*) FROM mine', 2, 'and keeps its rows');
+in(1, 'own', 'INSERT INTO mine DEFAULT VALUES');
+$c->settle;
+ok($c->try(2, 'SET mgrepl.replicate = off; CREATE DATABASE scratch TEMPLATE own')->{ok},
+	'it can be copied on one node, too');
+$c->sql(2, 'SET mgrepl.replicate = off; DROP DATABASE scratch');
+
 # ---- RENAME and DROP ----
 $c->sql(3, 'ALTER DATABASE copy RENAME TO renamed');
 in(1, 'renamed', q{DELETE FROM t WHERE v <> 'only'});

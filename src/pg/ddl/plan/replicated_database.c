@@ -206,6 +206,20 @@ find_clients(uint32 number)
 	return mgrepl_ask(&question, &objection) ? pstrdup(objection.member) : NULL;
 }
 
+static void
+refuse_in_use(Node *parsetree, Oid database, const char *node)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_IN_USE),
+			 IsA(parsetree, CreatedbStmt) ?
+			 errmsg("source database \"%s\" is being accessed by other users",
+					get_database_name(database)) :
+			 errmsg("database \"%s\" is being accessed by other users",
+					get_database_name(database)),
+			 errdetail("Other sessions are using the database on node \"%s\".", node),
+			 errhint("End those sessions and try again.")));
+}
+
 void
 mgrepl_database_require_unused(Node *parsetree)
 {
@@ -219,15 +233,7 @@ mgrepl_database_require_unused(Node *parsetree)
 	while ((node = find_clients(mgrepl_database_number_of(database))) != NULL)
 	{
 		if (is_out_of_patience(start))
-			ereport(ERROR,
-					(errcode(ERRCODE_OBJECT_IN_USE),
-					 IsA(parsetree, CreatedbStmt) ?
-					 errmsg("source database \"%s\" is being accessed by other users",
-							get_database_name(database)) :
-					 errmsg("database \"%s\" is being accessed by other users",
-							get_database_name(database)),
-					 errdetail("Other sessions are using the database on node \"%s\".", node),
-					 errhint("End those sessions and try again.")));
+			refuse_in_use(parsetree, database, node);
 		mgrepl_sleep(ASK_AGAIN_MS, MG_WAIT_SESSION);
 	}
 }
@@ -241,6 +247,44 @@ mgrepl_database_vacate(Node *parsetree)
 		return;
 	evict(database, IsA(parsetree, CreatedbStmt) ? ShareLock : AccessExclusiveLock, WORKERS);
 	is_pending = is_pending || !IsA(parsetree, CreatedbStmt);
+}
+
+/* The replicated database that the statement moves to another tablespace, if the user may do that */
+static Oid
+database_moved_by(Node *parsetree)
+{
+	AlterDatabaseStmt *stmt = (AlterDatabaseStmt *) parsetree;
+	Oid			database;
+
+	if (!IsA(parsetree, AlterDatabaseStmt) || list_length(stmt->options) != 1 ||
+		strcmp(linitial_node(DefElem, stmt->options)->defname, "tablespace") != 0)
+		return InvalidOid;
+	database = mgrepl_database_further(stmt->dbname);
+	if (!OidIsValid(database) || database == MyDatabaseId || !MgOwnsDatabase(database, GetUserId()))
+		return InvalidOid;
+	return database;
+}
+
+void
+mgrepl_database_vacate_here(Node *parsetree)
+{
+	bool		is_local_copy = IsA(parsetree, CreatedbStmt) && !mgrepl_replicate;
+	Oid			database;
+	TimestampTz start;
+
+	database = is_local_copy ? mgrepl_database_used_by(parsetree) : database_moved_by(parsetree);
+	if (!OidIsValid(database))
+		return;
+	start = GetCurrentTimestamp();
+
+	/* The workers stay while clients do, so that a statement that fails does not disturb them. */
+	while (signal_occupants(database, CLIENTS, 0) > 0)
+	{
+		if (is_out_of_patience(start))
+			refuse_in_use(parsetree, database, mgrepl_node_name);
+		mgrepl_sleep(ASK_AGAIN_MS, MG_WAIT_SESSION);
+	}
+	evict(database, is_local_copy ? ShareLock : AccessExclusiveLock, WORKERS);
 }
 
 bool

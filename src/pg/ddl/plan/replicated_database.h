@@ -36,6 +36,13 @@ extern void mgrepl_database_require_unused(Node *parsetree);
 /* With the keys reserved: locks it, and ends mgrepl's workers in it. */
 extern void mgrepl_database_vacate(Node *parsetree);
 
+/*
+ * For the statements that need a replicated database to themselves on this node alone: ALTER
+ * DATABASE ... SET TABLESPACE, and a copy with mgrepl.replicate off.  Locks the database, and ends
+ * mgrepl's workers in it.  ERROR 55006 if clients stay connected.  Other statements are ignored.
+ */
+extern void mgrepl_database_vacate_here(Node *parsetree);
+
 /* Has the current transaction created, dropped or renamed a replicated database? */
 extern bool mgrepl_database_statement_is_pending(void);
 extern void mgrepl_database_statement_set_pending(bool pending);
