@@ -40,6 +40,7 @@
 #include "pg/node/error.h"
 #include "pg/node/order.h"
 #include "pg/nontable/table_counts.h"
+#include "pg/patch/error_texts.h"
 #include "pg/sst/own_fit.h"
 #include "pg/submit/confirm.h"
 #include "pg/util/clock.h"
@@ -146,7 +147,6 @@ commit_at_seqno(const mg_writeset *ws)
 	if (seqno == 0)
 		raise_canceled();
 	mgrepl_names_change_by(seqno, ws);
-	(void) GetTopTransactionId();	/* without a commit record, the position would stay */
 	mgrepl_commit_as_applier(seqno, seqno, statements);
 	if (mgrepl_skipped_any())
 	{
@@ -246,7 +246,8 @@ circumstances_in_trial(const ErrorData *error, MgErrorClass error_class)
 {
 	/* mgrepl_fit_explains() reads catalogs, which can be among the damaged files. */
 	bool		is_unfit = !mgrepl_error_class_is_damage(error_class) &&
-		(mgrepl_environment_is_incomplete() || mgrepl_fit_explains(error));
+		(mgrepl_error_is_wraparound(error) || mgrepl_environment_is_incomplete() ||
+		 mgrepl_fit_explains(error));
 
 	return mgrepl_circumstances_of_error(error_class) | (is_unfit ? MG_IF_UNFIT : 0) |
 		(mgrepl_environment_has_other_rules() ? MG_IF_OTHER_RULES : 0);

@@ -225,7 +225,6 @@ apply_group(const MgOrderEntry *group, int n)
 	}
 	mgrepl_apply_transaction_end(true);
 	PopActiveSnapshot();
-	(void) GetTopTransactionId();	/* else there is no commit record, and the position stays */
 	mgrepl_commit_as_applier(group[0].seqno, group[n - 1].seqno, statements);
 	mgrepl_commit_applied();
 	mgrepl_confirm_applied(group[n - 1].seqno);

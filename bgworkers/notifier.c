@@ -43,6 +43,7 @@
 #include "pg/backup/chain.h"
 #include "pg/capture/common_extensions.h"
 #include "pg/commit/token.h"
+#include "pg/condition/wraparound.h"
 #include "pg/config/follow.h"
 #include "pg/cron/claim.h"
 #include "pg/followers/home.h"
@@ -50,6 +51,7 @@
 #include "pg/followers/spare.h"
 #include "pg/groups/groups.h"
 #include "pg/node/shmem.h"
+#include "pg/node/xids.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/run_as.h"
@@ -131,6 +133,9 @@ notify_all(void)
 	{
 		char		payload[MG_REASON_BYTES_MAX + 64];
 
+		/* NOTIFY needs an XID, and an error would end this process. */
+		if (mgrepl_xid_supply().left == 0)
+			continue;
 		if (!any)
 		{
 			SetCurrentStatementStartTimestamp();
@@ -367,6 +372,7 @@ mgrepl_notifier_main(Datum arg)
 		mgrepl_ask_answer_all();
 		pause = Min(mgrepl_databases_watch(), mgrepl_admission_watch());
 		pause = mgrepl_token_watch(Min(pause, MG_CONFIG_LOOK_MS));
+		pause = mgrepl_wraparound_watch(pause);
 		pause = mgrepl_cron_watch(pause);
 		pause = mgrepl_groups_watch(pause);
 		pause = mgrepl_home_watch(pause);

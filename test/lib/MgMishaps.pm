@@ -36,6 +36,7 @@ use MgLogs;
 use MgNetns ();
 use MgSeccomp qw(restricted);
 use MgWitness;
+use MgXids;
 use PostgreSQL::Test::Utils;
 
 my $key_file = 'pgsql_tmp.mgrepl_key';
@@ -282,6 +283,21 @@ sub _remove_shared_memory
 	unlink map { m{ (/dev/shm/PostgreSQL[.]\d+)$}mg } @maps or return;
 	MgLogs::expect(qr/could not remove shared memory segment/);
 	return sub { $op->while_stopped($i, sub { }) };
+}
+
+# A forgotten snapshot holds back VACUUM until only $left XIDs remain.
+sub _forget_snapshot
+{
+	my ($left) = @_;
+	return sub {
+		my ($op, $i) = @_;
+		my $reset = _set($op, $i, 'autovacuum_naptime', '1s');
+		my $session = $op->session($i);
+
+		$session->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+		MgXids::leave($op, $i, $left);
+		return sub { $session->quit; MgXids::wait_frozen($op, $i); $reset->() };
+	};
 }
 
 sub _stop_arbitrator
@@ -611,6 +627,8 @@ our %all = (
 	removed_memory => { serving => 1, cause => \&_remove_shared_memory },
 	too_many_clients =>
 	  { serving => 1, raises => ['connections_full'], cause => \&_fill_connections },
+	old_snapshot => { alone => 1, raises => ['xid_age'], cause => _forget_snapshot(1_500_000_000) },
+	exhausted_xids => { alone => 1, raises => ['xid_limit'], cause => _forget_snapshot(1_000_000) },
 
 	# ---- configuration ----
 	read_only => {

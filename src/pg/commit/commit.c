@@ -72,6 +72,7 @@
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
 #include "pg/node/unguarded.h"
+#include "pg/node/xids.h"
 #include "pg/nontable/analyze.h"
 #include "pg/nontable/large_object.h"
 #include "pg/nontable/notify.h"
@@ -144,6 +145,13 @@ reach_step(MgCommitStep step)
 void
 mgrepl_commit_as_applier(uint64 first, uint64 last, bool statements)
 {
+	/*
+	 * A commit record carries the position and a time, but needs an XID.  Near the wraparound
+	 * limit, a transaction that has written nothing does without; see pre_commit_applier().
+	 */
+	if (!TransactionIdIsValid(GetTopTransactionIdIfAny()) &&
+		mgrepl_xid_supply().left > MG_XIDS_RESERVED)
+		(void) GetTopTransactionId();
 	applier_first = first;
 	applier_last = last;
 	applier_statements = statements;
@@ -215,6 +223,13 @@ pre_commit_applier(void)
 	enter_turn(applier_first, applier_last, notifies || applier_statements);
 	if (mgrepl_prepared_at_turn())
 		turn_passes = TURN_BEHIND_ALL;
+
+	/* Without an XID, the position needs a record of its own.  A notification takes one later. */
+	if (!TransactionIdIsValid(GetTopTransactionIdIfAny()) && !notifies)
+	{
+		mgrepl_position_leave();
+		mgrepl_position_advance(applier_last);
+	}
 }
 
 /*

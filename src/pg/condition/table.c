@@ -453,6 +453,19 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.clears = "when default_transaction_read_only is off",
 		.remedy = "To accept writers, turn default_transaction_read_only off.",
 	},
+	[MG_COND_XID_LIMIT] = {
+		.code = "xid_limit",
+		.forbids = MG_SERVE_WRITES | MG_SERVE_HOST_LISTS | MG_SERVE_HEALTH | MG_SERVE_WORK,
+		.sqlstate = ERRCODE_PROGRAM_LIMIT_EXCEEDED,
+		.yields = true,
+		.finding = "it is too close to transaction ID wraparound",
+		.health_text = "it is too close to transaction ID wraparound",
+		.consequence = "it keeps its last IDs for the changes of other nodes, and stops applying "
+			"when they are used up",
+		.clears = "when VACUUM has frozen the oldest IDs",
+		.remedy = "End the prepared transaction, replication slot or session that holds back "
+			"VACUUM. Then run VACUUM in each database of that node.",
+	},
 	[MG_COND_APPLY_STALLED] = {
 		.code = "apply_stalled",
 		.forbids = MG_SERVE_CURRENT_READS | MG_SERVE_WRITES | MG_SERVE_HOST_LISTS |
@@ -530,6 +543,14 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.clears = "when there is room",
 		.remedy = "Enlarge the volume of its data, WAL, tablespace or writeset log, or free space "
 			"with DROP or TRUNCATE.",
+	},
+	[MG_COND_XID_AGE] = {
+		.code = "xid_age",
+		.finding = "its oldest transaction IDs are not being frozen",
+		.consequence = "it will refuse writes before these IDs wrap around",
+		.clears = "when nothing holds back VACUUM, and the IDs are no longer overdue",
+		.remedy = "End the prepared transaction, replication slot or session that holds back "
+			"VACUUM. Then run VACUUM in each database of that node.",
 	},
 	[MG_COND_MISSING_FILES] = {
 		.code = "missing_files",

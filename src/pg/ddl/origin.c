@@ -840,7 +840,7 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 	require_outermost(parsetree);
 	mgrepl_ddl_require_same_bytes(parsetree, sql);
 	mgrepl_ddl_require_same_rights(parsetree);
-	mgrepl_commit_require_ready();
+	mgrepl_commit_require_writable();
 	if ((IsA(parsetree, IndexStmt) && !mgrepl_ddl_later_step) || IsA(parsetree, CreatedbStmt) ||
 		IsA(parsetree, CreateTableAsStmt))
 		mgrepl_space_require(0, false);

@@ -10,6 +10,7 @@
 #include "utils/fmgrprotos.h"
 #include "utils/pg_lsn.h"
 
+#include "pg/condition/store.h"
 #include "pg/followers/cluster_slot.h"
 #include "pg/followers/keeper.h"
 #include "pg/followers/local_slots.h"
@@ -305,6 +306,13 @@ mgrepl_cluster_slot_drop(const char *name, bool wait)
 
 	if (!mgrepl_is_cluster_slot_name(name) || !is_member())
 		return false;
+
+	/* The registry cannot change without an XID, so PostgreSQL drops only this node's copy. */
+	if (!mgrepl_replicate && mgrepl_condition_is_raised(MG_COND_XID_LIMIT))
+	{
+		mgrepl_keeper_stand_back();
+		return false;
+	}
 	if (mgrepl_node_takes_work() || mgrepl_registry_find(name) != NULL)
 		mgrepl_registry_catch_up();
 	entry = mgrepl_registry_find(name);

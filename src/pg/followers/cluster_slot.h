@@ -36,7 +36,10 @@ extern XLogRecPtr mgrepl_cluster_slot_created(bool has_snapshot);
 extern bool mgrepl_cluster_slot_open(XLogRecPtr requested, MgCopyLabel *label);
 extern void mgrepl_cluster_slot_close(void);
 
-/* Drops the cluster slot of this name on all members.  Returns false if there is none. */
+/*
+ * Drops the cluster slot of this name on all members.  Returns false if there is none, or if only
+ * this node's copy is to be dropped: with mgrepl.replicate = off under the condition xid_limit.
+ */
 extern bool mgrepl_cluster_slot_drop(const char *name, bool wait);
 
 /* In place of pg_create_logical_replication_slot() and pg_drop_replication_slot(), for any slot */

@@ -83,7 +83,7 @@ static void
 check_write(void)
 {
 	if (mgrepl_replicate)
-		mgrepl_commit_require_ready();
+		mgrepl_commit_require_writable();
 }
 
 void

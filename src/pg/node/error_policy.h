@@ -51,7 +51,7 @@ typedef enum MgErrorClass
 
 /* Circumstances of the node; pg/writeset/circumstances.h finds them. */
 #define MG_IF_NO_VOLUME		0x01	/* the volume of a tablespace is missing */
-#define MG_IF_UNFIT			0x02	/* its machine cannot handle this database or writeset */
+#define MG_IF_UNFIT			0x02	/* it cannot handle this database or writeset, or has no XIDs */
 #define MG_IF_DESYNCED		0x04	/* by the operator */
 #define MG_IF_FULL_MINORITY	0x08	/* its disk is full, and a majority has room */
 #define MG_IF_DOUBTED		0x10	/* its data is no evidence against a writeset */

@@ -12,38 +12,59 @@
 #include "pg/node/prepared_list.h"
 
 /* By PostgreSQL's own list, called as a function: nobody can have revoked that. */
-bool
-mgrepl_prepared_find(const char *name, MgPreparedXact *found)
+List *
+mgrepl_prepared_list(void)
 {
 	LOCAL_FCINFO(fcinfo, 0);
 	ReturnSetInfo result = {.type = T_ReturnSetInfo,
 							.allowedModes = SFRM_ValuePerCall,
 							.returnMode = SFRM_ValuePerCall};
 	FmgrInfo	function;
-	bool		is_it = false;
+	List	   *entries = NIL;
 
-	found->all = found->here = 0;
 	result.econtext = CreateStandaloneExprContext();
 	fmgr_info(F_PG_PREPARED_XACT, &function);
 	InitFunctionCallInfoData(*fcinfo, &function, 0, InvalidOid, NULL, (Node *) &result);
-	while (!is_it)
+	for (;;)
 	{
 		Datum		row = FunctionCallInvoke(fcinfo);
 		HeapTupleHeader tuple;
+		MgPreparedEntry *entry;
 		bool		isnull;
 
 		if (result.isDone == ExprEndResult)
 			break;
 		tuple = DatumGetHeapTupleHeader(row);
-		found->xid = DatumGetTransactionId(GetAttributeByNum(tuple, 1, &isnull));
-		found->owner = DatumGetObjectId(GetAttributeByNum(tuple, 4, &isnull));
-		found->database = DatumGetObjectId(GetAttributeByNum(tuple, 5, &isnull));
-		is_it = strcmp(TextDatumGetCString(GetAttributeByNum(tuple, 2, &isnull)), name) == 0;
-		found->all++;
-		found->here += found->database == MyDatabaseId;
+		entry = palloc(sizeof(MgPreparedEntry));
+		entry->xid = DatumGetTransactionId(GetAttributeByNum(tuple, 1, &isnull));
+		entry->name = TextDatumGetCString(GetAttributeByNum(tuple, 2, &isnull));
+		entry->owner = DatumGetObjectId(GetAttributeByNum(tuple, 4, &isnull));
+		entry->database = DatumGetObjectId(GetAttributeByNum(tuple, 5, &isnull));
+		entries = lappend(entries, entry);
 	}
 	FreeExprContext(result.econtext, true);
-	return is_it;
+	return entries;
+}
+
+bool
+mgrepl_prepared_find(const char *name, MgPreparedXact *found)
+{
+	ListCell   *cell;
+
+	found->all = found->here = 0;
+	foreach(cell, mgrepl_prepared_list())
+	{
+		const MgPreparedEntry *entry = lfirst(cell);
+
+		found->xid = entry->xid;
+		found->owner = entry->owner;
+		found->database = entry->database;
+		found->all++;
+		found->here += entry->database == MyDatabaseId;
+		if (strcmp(entry->name, name) == 0)
+			return true;
+	}
+	return false;
 }
 
 bool

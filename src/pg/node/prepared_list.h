@@ -6,6 +6,19 @@
 
 #include "postgres.h"
 
+#include "nodes/pg_list.h"
+
+typedef struct MgPreparedEntry
+{
+	TransactionId xid;
+	const char *name;
+	Oid			owner;
+	Oid			database;
+} MgPreparedEntry;
+
+/* Returns the MgPreparedEntry of all databases, in the current memory context. */
+extern List *mgrepl_prepared_list(void);
+
 typedef struct MgPreparedXact
 {
 	TransactionId xid;

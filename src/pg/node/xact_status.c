@@ -18,6 +18,7 @@
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/fmgrprotos.h"
+#include "utils/guc.h"
 #include "utils/xid8.h"
 
 #include "host/os/statefile.h"
@@ -28,6 +29,7 @@
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
 #include "pg/node/xact_status.h"
+#include "pg/node/xids.h"
 #include "pg/patch/builtins.h"
 
 /* The WAL writer is a megabyte behind at most, and each number that was used takes more than 32 bytes of it. */
@@ -47,13 +49,25 @@
  * a standby, can take back that its number was ever given.  If it were given once more, a
  * client that asks for the one transaction would hear what became of the other, and a
  * program that keeps numbers to see what is new would pass over rows.
+ *
+ * This stops short of PostgreSQL's wraparound limit, which no lost XID can have passed either.
  */
 static void
 skip_lost_numbers(uint64 count)
 {
 	TransactionId numbers[PGPROC_MAX_CACHED_SUBXIDS];
 	xl_xact_assignment record = {.nsubxacts = lengthof(numbers)};
+	int			saved_log_level = log_min_messages;
 
+	/* The two transactions take an XID each, and the count is rounded up to full records. */
+	int64		available = mgrepl_xid_supply().left - 2 - (int64) lengthof(numbers);
+
+	if (available <= 0)
+		return;
+	count = Min(count, (uint64) available);
+
+	/* Near the limit, PostgreSQL would log a warning for each XID.  An error ends the process. */
+	log_min_messages = Max(log_min_messages, ERROR);
 	StartTransactionCommand();
 	record.xtop = GetTopTransactionId();
 	for (uint64 n = 0; n < count; n += lengthof(numbers))
@@ -68,6 +82,7 @@ skip_lost_numbers(uint64 count)
 		(void) XLogInsert(RM_XACT_ID, XLOG_XACT_ASSIGNMENT);
 	}
 	AbortCurrentTransaction();
+	log_min_messages = saved_log_level;
 
 	/* Numbers above the last one that has ended count as running. */
 	StartTransactionCommand();
@@ -121,7 +136,9 @@ mgrepl_xact_status_begin(void)
 	uint64		gap = replaced_below > next ? replaced_below - next : 0;
 
 	skip_lost_numbers(Max(LOST_NUMBERS_MAX, Min(gap, SKIPPED_NUMBERS_MAX)));
-	next = next_xid();
+
+	/* XIDs that could not be skipped may be assigned twice, so they get no status. */
+	next = Max(next_xid(), next + LOST_NUMBERS_MAX);
 	SpinLockAcquire(&list->mutex);
 	list->first_xid = Max(next, replaced_below);
 	SpinLockRelease(&list->mutex);

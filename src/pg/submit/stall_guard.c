@@ -20,6 +20,7 @@
 #define CLOSES		MG_COND_BIT(MG_COND_UNFIT)
 #define MAY_STALL \
 	(CLOSES | MG_COND_BIT(MG_COND_VOLUME_UNAVAILABLE) | MG_COND_BIT(MG_COND_MISSING_FILES))
+#define LACKS_XIDS	MG_COND_BIT(MG_COND_XID_LIMIT)
 #define STALLED		MG_COND_BIT(MG_COND_APPLY_STALLED)
 
 /*
@@ -74,8 +75,9 @@ list_members(Members *members, MgConditionSet conditions)
 	{
 		const MgMemberInfo *info = &mgrepl_shared->members[i];
 
-		/* This node has already made the change, so its conditions do not matter. */
-		MgConditionSet all = info->self ? 0 : mgrepl_member_conditions(info);
+		/* This node has already made the change, but without XIDs it cannot apply later ones. */
+		MgConditionSet all = info->self ? mgrepl_conditions_raised() & LACKS_XIDS :
+			mgrepl_member_conditions(info);
 
 		if (info->role == MG_ROLE_DATA && (all & MG_COND_BIT(MG_COND_SILENT)) == 0)
 			describe_member(&members->at[members->n++], info, all, database);
@@ -112,49 +114,81 @@ finding_of(const Member *member, MgConditionSet conditions)
 	return finding;
 }
 
-/* ---- closed databases ---- */
+/* ---- refusals ---- */
 
-/* Returns a member on which this database is closed if a majority would wait, or else NULL. */
+/* Returns a member that has the condition "cause" if a majority would wait, or else NULL. */
 static const Member *
-closed_on_majority(Members *members)
+stalls_majority(Members *members, MgConditionSet cause)
 {
-	const Member *closed = NULL;
+	const Member *affected = NULL;
 	uint64		all = 0;
 	uint64		waiting = 0;
 
-	list_members(members, CLOSES);
+	list_members(members, cause);
 	for (int i = 0; i < members->n; i++)
 	{
 		const Member *member = &members->at[i];
 
 		all += member->weight;
-		if ((member->certain & (CLOSES | STALLED)) != 0)
+		if ((member->certain & (cause | STALLED)) != 0)
 			waiting += member->weight;
-		if ((member->certain & CLOSES) != 0 && closed == NULL)
-			closed = member;
+
+		/* Only the other members have a report, in which finding_of() looks. */
+		if ((member->certain & cause) != 0 && affected == NULL &&
+			member->id != mgrepl_shared->self_id)
+			affected = member;
 	}
-	return waiting * 2 > all ? closed : NULL;
+	return waiting * 2 > all ? affected : NULL;
+}
+
+static const char *
+names_with(const Members *members, MgConditionSet cause)
+{
+	StringInfoData names;
+
+	initStringInfo(&names);
+	for (int i = 0; i < members->n; i++)
+		if ((members->at[i].certain & cause) != 0)
+			appendStringInfo(&names, "%s%s", names.len > 0 ? ", " : "", members->at[i].name);
+	return names.data;
+}
+
+/* The end of a prepared transaction must not be ordered after a change that none can apply. */
+static void
+refuse_if_out_of_xids(void)
+{
+	Members		members;
+	const Member *affected = stalls_majority(&members, LACKS_XIDS);
+	const MgFinding *finding;
+
+	if (likely(affected == NULL))
+		return;
+	finding = finding_of(affected, LACKS_XIDS);
+	ereport(ERROR,
+			(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+			 errmsg("cannot commit changes while transaction ID wraparound is imminent on %s",
+					names_with(&members, LACKS_XIDS)),
+			 errdetail("A majority of the nodes would stop applying. "
+					   "Node \"%s\" has condition \"%s\" (%s).", affected->name,
+					   mgrepl_condition_table[finding->condition].code, finding->detail),
+			 errhint("On node \"%s\": %s", affected->name, finding->remedy),
+			 mgrepl_errfinal()));
 }
 
 static void
 refuse_if_closed(void)
 {
 	Members		members;
-	const Member *closed = closed_on_majority(&members);
+	const Member *closed = stalls_majority(&members, CLOSES);
 	const MgFinding *finding;
-	StringInfoData names;
 
 	if (likely(closed == NULL))
 		return;
 	finding = finding_of(closed, CLOSES);
-	initStringInfo(&names);
-	for (int i = 0; i < members.n; i++)
-		if ((members.at[i].certain & CLOSES) != 0)
-			appendStringInfo(&names, "%s%s", names.len > 0 ? ", " : "", members.at[i].name);
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("cannot change database \"%s\" while it is closed on %s",
-					mgrepl_database_name(), names.data),
+					mgrepl_database_name(), names_with(&members, CLOSES)),
 			 errdetail("A majority of the nodes would stop applying in all databases. "
 					   "Node \"%s\" has condition \"%s\" (%s).", closed->name,
 					   mgrepl_condition_table[finding->condition].code, finding->detail),
@@ -169,6 +203,7 @@ refuse_if_closed(void)
 void
 mgrepl_stall_guard_check_transaction(void)
 {
+	refuse_if_out_of_xids();
 	if (mgrepl_confirm != MG_CONFIRM_NEVER &&
 		(mgrepl_open.at.n_tables > 0 || mgrepl_database_number() != 0))
 		refuse_if_closed();
@@ -179,7 +214,7 @@ mgrepl_stall_guard_permits_message(void)
 {
 	Members		members;
 
-	return mgrepl_database_number() == 0 || closed_on_majority(&members) == NULL;
+	return mgrepl_database_number() == 0 || stalls_majority(&members, CLOSES) == NULL;
 }
 
 void

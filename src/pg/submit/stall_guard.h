@@ -6,6 +6,7 @@
  * more than half of the data weight has one, or waits already:
  *
  *	 unfit					Every change to that database would wait, so it is refused.
+ *	 xid_limit				Every change would soon wait, so it is refused.  Messages need no XID.
  *	 volume_unavailable,	Only some changes would wait, so the transaction gets a trial
  *	 missing_files			(confirm.h), in which the members find out.
  *
@@ -20,7 +21,7 @@
 
 #include "postgres.h"
 
-/* Before a transaction is sent.  Raises an error, unless mgrepl.confirm is "never". */
+/* Before a transaction is sent.  mgrepl.confirm = never disables the error for "unfit". */
 extern void mgrepl_stall_guard_check_transaction(void);
 
 /* Must a plain writeset be confirmed? */

@@ -50,7 +50,7 @@ begin_writeset(void)
 {
 	MemoryContext caller;
 
-	mgrepl_commit_require_ready();
+	mgrepl_commit_require_writable();
 
 	if (mgrepl_writeset_cxt == NULL)
 		mgrepl_writeset_cxt = AllocSetContextCreate(TopMemoryContext, "mgrepl writeset",

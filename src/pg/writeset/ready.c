@@ -10,6 +10,7 @@
 #include "storage/lmgr.h"
 
 #include "pg/condition/gate.h"
+#include "pg/condition/store.h"
 #include "pg/node/error.h"
 #include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
@@ -29,8 +30,20 @@ int			mgrepl_applier = -1;
 void
 mgrepl_commit_require_ready(void)
 {
-	if (mgrepl_clustered())
-		mgrepl_node_require(mgrepl_capture_pending() ? MG_SERVE_FURTHER_WRITES : MG_SERVE_WRITES);
+	uint32		service = mgrepl_capture_pending() ? MG_SERVE_FURTHER_WRITES : MG_SERVE_WRITES;
+
+	if (mgrepl_clustered() &&
+		(mgrepl_node_obstacles(service) & ~MG_COND_BIT(MG_COND_XID_LIMIT)) != 0)
+		mgrepl_node_require(service);
+}
+
+void
+mgrepl_commit_require_writable(void)
+{
+	mgrepl_commit_require_ready();
+	if (unlikely(mgrepl_condition_is_raised(MG_COND_XID_LIMIT)) && mgrepl_clustered() &&
+		!mgrepl_capture_pending())
+		mgrepl_node_require(MG_SERVE_WRITES);
 }
 
 bool

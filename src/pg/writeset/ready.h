@@ -13,11 +13,13 @@ extern bool mgrepl_is_applier;
 extern int	mgrepl_applier;
 
 /*
- * ERROR 57P03/55000 with a hint unless this node may take writes now; quick
- * return when the data belongs to no cluster.  Called by capture for the
- * first change of a transaction, and by ddl.
+ * Raises an error with a hint unless this node may submit to the cluster now, or its data belongs
+ * to no cluster.  Messages, barriers and locks need no XID, so this ignores the condition xid_limit.
  */
 extern void mgrepl_commit_require_ready(void);
+
+/* The same before a change of rows or of the schema, which xid_limit forbids as well. */
+extern void mgrepl_commit_require_writable(void);
 
 /* The same for reading what is replicated, unless mgrepl.dirty_reads is on. */
 extern void mgrepl_require_readable(void);
