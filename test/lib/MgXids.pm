@@ -87,7 +87,8 @@ sub _compile
 	return "$dir/xids.so";
 }
 
-# The function exists only on that node, and only in a transaction that is rolled back.
+# The function exists only on that node, and only in a transaction that is rolled back.  The reload
+# wakes the notifier, which would otherwise check only after ten seconds.
 sub _call
 {
 	my ($c, $i, $function, $left) = @_;
@@ -100,6 +101,7 @@ BEGIN;
 CREATE FUNCTION pg_temp.$function(int) RETURNS void LANGUAGE c AS '$library';
 SELECT pg_temp.$function($left);
 ROLLBACK;
+SELECT pg_reload_conf();
 SQL
 }
 

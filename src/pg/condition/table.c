@@ -464,7 +464,7 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 			"when they are used up",
 		.clears = "when VACUUM has frozen the oldest IDs",
 		.remedy = "End the prepared transaction, replication slot or session that holds back "
-			"VACUUM. Then run VACUUM in each database of that node.",
+			"VACUUM. Then run VACUUM (TRUNCATE off) in each database of that node.",
 	},
 	[MG_COND_APPLY_STALLED] = {
 		.code = "apply_stalled",
@@ -550,7 +550,7 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.consequence = "it will refuse writes before these IDs wrap around",
 		.clears = "when nothing holds back VACUUM, and the IDs are no longer overdue",
 		.remedy = "End the prepared transaction, replication slot or session that holds back "
-			"VACUUM. Then run VACUUM in each database of that node.",
+			"VACUUM. Then run VACUUM (TRUNCATE off) in each database of that node.",
 	},
 	[MG_COND_MISSING_FILES] = {
 		.code = "missing_files",

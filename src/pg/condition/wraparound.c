@@ -1,8 +1,8 @@
 /*
  * pg/condition/wraparound.c - see wraparound.h.
  *
- * A periodic check suffices, because no server uses up the reserve between two checks.  The notifier
- * is woken for it only while one of the conditions is raised.
+ * A periodic check suffices, because no server uses up the reserve between two checks.  The
+ * notifier wakes more often for it only while one of the conditions is raised.
  */
 #include "postgres.h"
 
@@ -18,7 +18,8 @@
 
 #define INTERVAL_MS		1000L
 
-#define THEN_VACUUM		" Then run VACUUM in each database of that node."
+/* The truncation of a table needs an XID. */
+#define THEN_VACUUM		" Then run VACUUM (TRUNCATE off) in each database of that node."
 
 static const char *const holder_nouns[] = {
 	[MG_HOLDER_PREPARED] = "prepared transaction",
@@ -27,8 +28,8 @@ static const char *const holder_nouns[] = {
 };
 
 static const char *const holder_remedies[] = {
-	[MG_HOLDER_NONE] = "Run VACUUM in each database of that node, and see its server log for "
-		"errors of autovacuum. End sessions that have old temporary tables.",
+	[MG_HOLDER_NONE] = "See the server log for errors of autovacuum, and end sessions that have "
+		"old temporary tables." THEN_VACUUM,
 	[MG_HOLDER_PREPARED] = "End that transaction with COMMIT PREPARED or ROLLBACK PREPARED."
 		THEN_VACUUM " If the node also has apply_stalled, end the transaction on another node, and "
 		"run mgreplctl rebuild instead of VACUUM.",
@@ -109,16 +110,15 @@ long
 mgrepl_wraparound_watch(long pause_ms)
 {
 	static int64 due_us = 0;
-	static MgCondition raised = MG_COND_NONE;
+	MgCondition raised;
 
-	if (mgrepl_now_us() >= due_us)
-	{
-		raised = examine();
-		if (raised != MG_COND_XID_AGE)
-			(void) mgrepl_condition_clear(MG_COND_XID_AGE);
-		if (raised != MG_COND_XID_LIMIT)
-			(void) mgrepl_condition_clear(MG_COND_XID_LIMIT);
-		due_us = mgrepl_now_us() + INTERVAL_MS * INT64CONST(1000);
-	}
+	if (mgrepl_now_us() < due_us)
+		return Min(pause_ms, INTERVAL_MS);
+	raised = examine();
+	if (raised != MG_COND_XID_AGE)
+		(void) mgrepl_condition_clear(MG_COND_XID_AGE);
+	if (raised != MG_COND_XID_LIMIT)
+		(void) mgrepl_condition_clear(MG_COND_XID_LIMIT);
+	due_us = mgrepl_now_us() + INTERVAL_MS * INT64CONST(1000);
 	return raised != MG_COND_NONE ? Min(pause_ms, INTERVAL_MS) : pause_ms;
 }

@@ -2,7 +2,7 @@
  * pg/node/xids.h - how many XIDs and multixact IDs this server has left, and what holds them.
  *
  * Each node has its own counters.  PostgreSQL assigns no more IDs shortly before they would wrap
- * around, until VACUUM has frozen the oldest ones.  pg/condition/wraparound.h acts on these figures.
+ * around, until VACUUM has frozen the oldest ones.  pg/condition/wraparound.h acts on this.
  */
 #ifndef MGREPL_NODE_XIDS_H
 #define MGREPL_NODE_XIDS_H

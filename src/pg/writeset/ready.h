@@ -14,7 +14,7 @@ extern int	mgrepl_applier;
 
 /*
  * Raises an error with a hint unless this node may submit to the cluster now, or its data belongs
- * to no cluster.  Messages, barriers and locks need no XID, so this ignores the condition xid_limit.
+ * to no cluster.  Messages, barriers and locks need no XID, so this ignores xid_limit.
  */
 extern void mgrepl_commit_require_ready(void);
 

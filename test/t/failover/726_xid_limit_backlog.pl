@@ -15,7 +15,7 @@ my $c = MgCluster->new(
 
 # ---- multixacts ----
 MgXids::lower_multixact_limit($c, 3, 1000);
-like(MgXids::wait_condition($c, 3, 3, 'xid_limit'), qr/^1000 multixact IDs are left .*Run VACUUM/,
+like(MgXids::wait_condition($c, 3, 3, 'xid_limit'), qr/^1000 multixact IDs are left .*run VACUUM/,
 	'the condition names multixacts');
 $c->refuses(3, 'INSERT INTO t VALUES (1)', '54000', qr/wraparound/, 'the node refuses writes');
 $c->sql(3, 'VACUUM');
@@ -33,7 +33,7 @@ is($c->sql(3, 'SELECT gid FROM pg_prepared_xacts'), 'forgotten', 'the stalled no
 
 MgLogs::expect_outage();
 my $rebuild = MgCluster::tool('', 'rebuild', '-d', $c->node(1)->connstr('postgres'),
-	$c->sql(3, 'SHOW mgrepl.node_name'));
+	'--drain-timeout=1', $c->sql(3, 'SHOW mgrepl.node_name'));
 is($rebuild->{exit}, 0, 'mgreplctl rebuild needs no XID') or diag($rebuild->{out}, $rebuild->{err});
 $c->wait_synced(3);
 $c->sql(3, 'INSERT INTO t VALUES (4)');

@@ -63,7 +63,7 @@ is($c->sql($_, 'SELECT count(*) FROM pg_prepared_xacts'), 0, "ROLLBACK PREPARED 
   for $c->all;
 
 # ---- recovery ----
-$c->sql($_, 'VACUUM') for $c->all;
+$c->sql($_, 'VACUUM (TRUNCATE off)') for $c->all;
 MgXids::wait_frozen($c, $_) for $c->all;
 $c->wait_sql($_, 'SELECT count(*) FROM mgrepl.conditions', 0) for $c->all;
 $c->sql($_, "INSERT INTO t VALUES (10 + $_)") for $c->all;
