@@ -30,6 +30,7 @@
 #include "pg/util/waits.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/message_kinds.h"
+#include "pg/writeset/ready.h"
 
 #define CLAIM_TRIES		20
 #define RETRY_PAUSE_MS	1000L
@@ -295,6 +296,9 @@ mgrepl_cron_claim(int64 job, pg_time_t scheduled)
 	for (int i = 0; i < EXIT_POLLS && earlier_run_is_here(job, scheduled); i++)
 		mgrepl_sleep(EXIT_POLL_MS, MG_WAIT_SESSION);
 	let_others_claim(job, scheduled);
+
+	/* Under xid_limit the message would succeed, and no other member would make up for the run. */
+	mgrepl_commit_require_writable();
 	for (int tries = 0; tries < CLAIM_TRIES; tries++)
 	{
 		sending = (Claim) {.job = job, .scheduled = scheduled, .pid = MyProcPid};

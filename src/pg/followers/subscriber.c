@@ -98,7 +98,7 @@ stop_fenced(void)
 static void
 stop_unless_ready(void)
 {
-	if (!mgrepl_node_serves())
+	if (!mgrepl_node_serves() || !mgrepl_node_may(MG_SERVE_WRITES))
 		stop("this node does not accept writes");
 }
 

@@ -6,6 +6,7 @@ use warnings;
 
 use MgCluster;
 use MgDamage;
+use MgXids;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -29,7 +30,7 @@ CREATE EXTENSION pg_cron;
 CREATE TABLE runs (job int, node text DEFAULT current_setting('mgrepl.node_name'));
 CREATE TABLE events (id int, node text DEFAULT current_setting('mgrepl.node_name'));
 SELECT cron.schedule('0 0 31 2 *', format('INSERT INTO runs VALUES (%s)', i))
-FROM generate_series(1, 4) i;
+FROM generate_series(1, 5) i;
 SQL
 
 sub command { my ($job) = @_; return "INSERT INTO runs VALUES ($job)"; }
@@ -76,6 +77,13 @@ sub subscriber
 		sub { $c->sql(1, "SELECT node FROM events WHERE id = $events") });
 }
 
+sub move_slot_back
+{
+	$c->sql(1, 'ALTER SUBSCRIPTION s DISABLE');
+	MgCluster::wait_for('the slot to move back', sub { subscriber() eq 'n2' });
+	return $c->sql(1, 'ALTER SUBSCRIPTION s ENABLE');
+}
+
 my $subscribe = sprintf q{CREATE SUBSCRIPTION s CONNECTION $$%s$$ PUBLICATION p
 	WITH (copy_data = false, create_slot = %%s)}, $source->node(1)->connstr('postgres');
 $c->sql(2, sprintf $subscribe, 'true');
@@ -90,14 +98,24 @@ $c->wait_log(2, qr/offers the subscription to other nodes/);
 is(subscriber(), 'n1', 'and its subscription');
 $c->alter_system(2, 'mgrepl.drain' => undef);
 $c->wait_sql($_, q{SELECT count(*) FROM mgrepl.conditions WHERE condition = 'drained'}, 0) for 1, 2;
-$c->sql(1, 'ALTER SUBSCRIPTION s DISABLE');
-MgCluster::wait_for('the slot to move back', sub { subscriber() eq 'n2' });
-$c->sql(1, 'ALTER SUBSCRIPTION s ENABLE');
+move_slot_back();
+
+# ---- a node that is close to wraparound ----
+my $offset = -s $c->node(2)->logfile;
+MgXids::lower_multixact_limit($c, 2, 1000);
+wait_work(2, 'f');
+start_run($_, 5)->finish for 2, 1;
+is(runner(5), 'n1', 'a node with xid_limit claims no run');
+$c->wait_log(2, qr/stops because this node does not accept writes/, $offset);
+is(subscriber(), 'n1', 'and gives up its subscription before a write fails');
+$c->sql(2, 'VACUUM');
+$c->wait_sql($_, 'SELECT count(*) FROM mgrepl.conditions', 0) for 1, 2;
+move_slot_back();
 
 # ---- a damaged node ----
-my $offset = -s $c->node(2)->logfile;
+$offset = -s $c->node(2)->logfile;
 MgDamage::make_damaged($c, 2);
-is(race(2), 'n1', 'so does a damaged node');
+is(race(2), 'n1', 'a damaged node leaves a run to another member');
 $c->wait_log(2, qr/offers the subscription to other nodes/, $offset);
 is(subscriber(), 'n1', 'with its subscription');
 
