@@ -80,7 +80,9 @@ consider_slots(MgXidHolder *oldest, TransactionId next)
 			continue;
 		SpinLockAcquire(&slot->mutex);
 		age = Max(age_of(slot->effective_xmin, next), age_of(slot->effective_catalog_xmin, next));
-		if (SlotIsLogical(slot) && MgSlotIsInvalidated(slot))
+
+		/* An invalidated slot keeps these values, but VACUUM ignores them. */
+		if (MgSlotIsInvalidated(slot))
 			age = 0;
 		SpinLockRelease(&slot->mutex);
 		if (age > oldest->age)
