@@ -37,6 +37,7 @@
 	X(RECOVERY, recovery) \
 	X(RELATION_LOCKS, relation_locks) \
 	X(RELATION_REFERENCES, relation_references) \
+	X(ROLE_ORDER, role_order) \
 	X(SESSION_STATE, session_state) \
 	X(SNAPSHOT_COUNTS, snapshot_counts) \
 	X(SNAPSHOT_NAMES, snapshot_names) \

@@ -13,6 +13,7 @@
 #include "catalog/pg_tablespace.h"
 #include "catalog/pg_type.h"
 #include "executor/executor.h"
+#include "miscadmin.h"
 #include "utils/acl.h"
 #include "utils/lsyscache.h"
 #include "utils/rangetypes.h"
@@ -23,6 +24,7 @@
 #include "pg/patch/new_type.h"
 #include "pg/patch/operator_loan.h"
 #include "pg/patch/parser_state.h"
+#include "pg/patch/role_order.h"
 #include "pg/self_test/probe.h"
 #include "pg/util/compat.h"
 
@@ -120,6 +122,57 @@ mgrepl_probe_caches(void)
 	table_close(table, NoLock);
 	check_tablespace_cache();
 	check_range_cache();
+}
+
+/* ---- the order of roles ---- */
+
+/* Returns the grantor for pg_monitor if both roles have the grant option, in this order. */
+static Oid
+grantor_among(Oid first, Oid second)
+{
+	AclMode		options = ACL_SELECT | ACL_GRANT_OPTION_FOR(ACL_SELECT);
+	AclItem		items[] = {
+		{first, BOOTSTRAP_SUPERUSERID, options}, {second, BOOTSTRAP_SUPERUSERID, options}
+	};
+	Acl		   *acl = make_empty_acl();
+	Oid			grantor;
+
+	for (size_t i = 0; i < lengthof(items); i++)
+		acl = aclupdate(acl, &items[i], ACL_MODECHG_ADD, BOOTSTRAP_SUPERUSERID, DROP_RESTRICT);
+	PG_TRY();
+	{
+		mgrepl_role_order_begin(list_make2_oid(first, second));
+		select_best_grantor(ROLE_PG_MONITOR, ACL_SELECT, acl, BOOTSTRAP_SUPERUSERID, &grantor,
+							&options);
+	}
+	PG_FINALLY();
+	{
+		mgrepl_role_order_end();
+	}
+	PG_END_TRY();
+	return grantor;
+}
+
+static bool
+is_direct_role_of_monitor(Oid role)
+{
+	return has_privs_of_role(ROLE_PG_MONITOR, role) &&
+		mgrepl_probe_sql(psprintf("SELECT count(*) FROM pg_auth_members "
+								  "WHERE member = %u AND roleid = %u", ROLE_PG_MONITOR, role)) == 1;
+}
+
+/* A probe cannot create roles, so it needs two memberships that initdb has granted. */
+void
+mgrepl_probe_role_order(void)
+{
+	Oid			one = ROLE_PG_READ_ALL_SETTINGS;
+	Oid			other = ROLE_PG_READ_ALL_STATS;
+
+	if (!is_direct_role_of_monitor(one) || !is_direct_role_of_monitor(other) ||
+		superuser_arg(ROLE_PG_MONITOR))
+		mgrepl_probe_skip("the role pg_monitor has been changed");
+	MG_PROBE_EXPECT(grantor_among(one, other) == one && grantor_among(other, one) == other,
+					"the order of a role's memberships could not be changed");
 }
 
 /* ---- type OIDs ---- */
