@@ -14,6 +14,7 @@
 #include "pg/ddl/reconcile/before.h"
 #include "pg/ddl/reconcile/built_on.h"
 #include "pg/ddl/reconcile/digest.h"
+#include "pg/ddl/reconcile/grantors.h"
 #include "pg/ddl/reconcile/kept_rows.h"
 #include "pg/ddl/reconcile/pending.h"
 #include "pg/ddl/reconcile/references.h"
@@ -58,6 +59,8 @@ mgrepl_apply_message(const mg_event *event, mg_seqno seqno)
 		mgrepl_verify_note(event->body, event->len);
 	if (!r.bad && kind == MG_MESSAGE_BUILT_ON)
 		mgrepl_ddl_note_built_on(&r);
+	if (!r.bad && kind == MG_MESSAGE_GRANTORS)
+		mgrepl_grantors_note(&r);
 	if (!r.bad && kind == MG_MESSAGE_NAMED)
 		mgrepl_value_find_named(&r);
 	if (!r.bad && kind == MG_MESSAGE_ABOUT_INDEX)

@@ -260,13 +260,35 @@ memberships_of(Oid member)
 	return facts;
 }
 
+/* Returns what a null means, or NULL if that is no privileges. */
+static Acl *
+default_acl_of(const ObjectAddress *object, Relation catalog, HeapTuple row)
+{
+	Oid			class = RelationGetRelid(catalog);
+	ObjectType	type = OBJECT_LARGEOBJECT;
+	AttrNumber	column;
+	Datum		owner;
+	bool		isnull;
+
+	if (class == AttributeRelationId || class == DefaultAclRelationId)
+		return NULL;
+	if (class == RelationRelationId)
+		type = ((Form_pg_class) GETSTRUCT(row))->relkind == RELKIND_SEQUENCE ?
+			OBJECT_SEQUENCE : OBJECT_TABLE;
+	else if (object->classId != LargeObjectRelationId)
+		type = get_object_type(class, object->objectId);
+	column = object->classId == LargeObjectRelationId ? Anum_pg_largeobject_metadata_lomowner :
+		get_object_attnum_owner(class);
+	owner = heap_getattr(row, column, RelationGetDescr(catalog), &isnull);
+	return acldefault(type, DatumGetObjectId(owner));
+}
+
 /* Returns NULL if there are no privileges. */
 static Acl *
 acl_of(const ObjectAddress *object, Relation catalog, HeapTuple row)
 {
 	Oid			class = RelationGetRelid(catalog);
 	AttrNumber	column = InvalidAttrNumber;
-	ObjectType	type = OBJECT_LARGEOBJECT;
 	bool		isnull;
 	Datum		value;
 
@@ -281,21 +303,19 @@ acl_of(const ObjectAddress *object, Relation catalog, HeapTuple row)
 	if (column == InvalidAttrNumber)
 		return NULL;
 	value = heap_getattr(row, column, RelationGetDescr(catalog), &isnull);
-	if (!isnull)
-		return DatumGetAclPCopy(value);
-	if (class == AttributeRelationId || class == DefaultAclRelationId)
-		return NULL;
 
 	/* A dump turns an explicit list of the default privileges into a null. */
-	if (class == RelationRelationId)
-		type = ((Form_pg_class) GETSTRUCT(row))->relkind == RELKIND_SEQUENCE ?
-			OBJECT_SEQUENCE : OBJECT_TABLE;
-	else if (object->classId != LargeObjectRelationId)
-		type = get_object_type(class, object->objectId);
-	column = object->classId == LargeObjectRelationId ? Anum_pg_largeobject_metadata_lomowner :
-		get_object_attnum_owner(class);
-	value = heap_getattr(row, column, RelationGetDescr(catalog), &isnull);
-	return acldefault(type, DatumGetObjectId(value));
+	return isnull ? default_acl_of(object, catalog, row) : DatumGetAclPCopy(value);
+}
+
+Acl *
+mgrepl_object_acl(const ObjectAddress *object, HeapTuple row)
+{
+	Relation	catalog = table_open(catalog_of(object), AccessShareLock);
+	Acl		   *acl = acl_of(object, catalog, row);
+
+	table_close(catalog, AccessShareLock);
+	return acl;
 }
 
 static int
@@ -324,6 +344,32 @@ privileges_in(Acl *acl)
 							  mgrepl_mix_bytes(hash, &item->ai_privs, sizeof(item->ai_privs)));
 	}
 	return facts;
+}
+
+uint64
+mgrepl_acl_hash(Acl *acl)
+{
+	uint64		sum = 0;
+	ListCell   *lc;
+
+	foreach(lc, privileges_in(acl))
+	{
+		const MgFact *fact = lfirst(lc);
+
+		sum += mgrepl_mix_bytes(mgrepl_mix_text(0, fact->role), &fact->hash, sizeof(fact->hash));
+	}
+	return sum;
+}
+
+uint64
+mgrepl_object_privileges_hash(const ObjectAddress *object, HeapTuple row)
+{
+	Relation	catalog = table_open(catalog_of(object), AccessShareLock);
+	uint64		hash = mgrepl_acl_hash(acl_of(object, catalog, row)) -
+		mgrepl_acl_hash(default_acl_of(object, catalog, row));
+
+	table_close(catalog, AccessShareLock);
+	return hash;
 }
 
 /* ---- comments and security labels ---- */

@@ -12,6 +12,7 @@
 #include "access/htup.h"
 #include "catalog/objectaddress.h"
 #include "nodes/pg_list.h"
+#include "utils/acl.h"
 
 /* The aspects of an object.  These values are sent to other nodes. */
 #define MG_ASPECT_DEFINITION	0x01	/* includes the owner */
@@ -41,5 +42,14 @@ extern HeapTuple mgrepl_object_row(const ObjectAddress *object);
  */
 extern List *mgrepl_object_facts(const ObjectAddress *object, HeapTuple row, int aspects,
 								 bool is_new);
+
+/* Returns a copy of the access control list of an object or column, or NULL if it has none. */
+extern Acl *mgrepl_object_acl(const ObjectAddress *object, HeapTuple row);
+
+/* Hashes such a list, whatever its order.  The list can be NULL, and is modified. */
+extern uint64 mgrepl_acl_hash(Acl *acl);
+
+/* Hashes the list of an object or column.  Returns 0 if it holds just the built-in defaults. */
+extern uint64 mgrepl_object_privileges_hash(const ObjectAddress *object, HeapTuple row);
 
 #endif							/* MGREPL_CATALOG_OBJECT_FACTS_H */

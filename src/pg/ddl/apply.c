@@ -46,6 +46,7 @@
 #include "pg/ddl/prepare.h"
 #include "pg/ddl/reconcile/changes.h"
 #include "pg/ddl/reconcile/digest.h"
+#include "pg/ddl/reconcile/grantors.h"
 #include "pg/ddl/reconcile/type_oids.h"
 #include "pg/ddl/retry.h"
 #include "pg/ddl/run.h"
@@ -146,6 +147,7 @@ run_as_on_origin(const MgStatement *st)
 		mgrepl_digest_begin_applied();
 		mgrepl_ddl_travelling = st->sql;
 		mgrepl_type_oids_restore((MgTypeOids) {.seed = st->type_seed});
+		mgrepl_grantors_begin();
 		if (st->from_1_0)
 			mgrepl_ddl_run_unchanged(st->sql);
 		else
@@ -200,6 +202,7 @@ mgrepl_ddl_apply(const mg_event *event)
 		/* None of this can fail. */
 		mgrepl_ddl_travelling = NULL;
 		mgrepl_statement_type_seed = InvalidOid;
+		mgrepl_grantors_end();
 		mgrepl_ddl_end_run();
 		mgrepl_process_set_timestamps(xact_start, statement_start);
 		mgrepl_session_reset_path(NULL);

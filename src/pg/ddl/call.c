@@ -69,6 +69,7 @@
 #include "pg/ddl/reconcile/built_on.h"
 #include "pg/ddl/reconcile/changes.h"
 #include "pg/ddl/reconcile/digest.h"
+#include "pg/ddl/reconcile/grantors.h"
 #include "pg/ddl/reconcile/indexes.h"
 #include "pg/ddl/reconcile/kept_rows.h"
 #include "pg/ddl/reconcile/references.h"
@@ -492,6 +493,7 @@ mgrepl_ddl_call_planned(const DdlCall *call, const DdlPlan *plan)
 static void
 capture_said(const DdlCall *call, const char *sql)
 {
+	mgrepl_grantors_capture(call->pstmt->utilityStmt);
 	MG_RUN_WITH_SETTINGS(0);
 	{
 		MG_RUN_ASSIGN(standard_conforming_strings, call->strings);
@@ -940,6 +942,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			if (environment != NULL)
 				require_same_meaning(parsetree, plan, environment, named);
 			mgrepl_changes_note_statement(parsetree);
+			mgrepl_grantors_check_revoked(parsetree);
 			mgrepl_capture_truncated(emptied);
 			if (IsA(parsetree, TruncateStmt))
 				mgrepl_serializable_truncated();

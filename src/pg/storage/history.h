@@ -13,7 +13,7 @@
 
 typedef enum MgHistory
 {
-	MG_HISTORY_SHARED = 0,		/* it was copied, or its storage was unavailable for a while */
+	MG_HISTORY_SHARED = 0,		/* it was copied, lacked storage, or may have other privileges */
 	MG_HISTORY_SUSPECT,			/* it was damaged or on a wrong volume, and may have lost rows */
 	MG_HISTORY_REFUTED,			/* it is known to be wrong; a copy does not inherit this */
 	MG_HISTORY_COUNT

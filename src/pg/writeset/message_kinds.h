@@ -44,6 +44,9 @@
 /* alone: background verification (pg/commit/verify_shared.h) */
 #define MG_MESSAGE_VERIFY	148
 
+/* directly before a statement: the order of its user's roles (pg/ddl/reconcile/grantors.c) */
+#define MG_MESSAGE_GRANTORS	171
+
 /* behind all rows of a table: it was emptied for these, and not for a statement */
 #define MG_MESSAGE_REFILLED	130
 

@@ -13,7 +13,6 @@
 #include "catalog/pg_attrdef.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_constraint.h"
-#include "catalog/pg_database.h"
 #include "catalog/pg_foreign_table.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_inherits.h"
@@ -37,13 +36,11 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
-#include "pg/capture/install.h"
 #include "pg/catalog/ddl_local.h"
 #include "pg/catalog/object_facts.h"
 #include "pg/ddl/reconcile/changes.h"
 #include "pg/ddl/reconcile/computed.h"
 #include "pg/node/error.h"
-#include "pg/util/extension.h"
 
 static struct
 {
@@ -116,78 +113,6 @@ enter(Oid class, Oid oid, int subid, int aspects)
 	change->aspects |= aspects;
 	change->is_hashed = false;
 	return change;
-}
-
-/* ---- names ---- */
-
-static bool
-is_index(Oid relid)
-{
-	char		kind = get_rel_relkind(relid);
-
-	return kind == RELKIND_INDEX || kind == RELKIND_PARTITIONED_INDEX;
-}
-
-static bool
-is_in_private_schema(const ObjectAddress *object)
-{
-	Oid			schema = object->classId == NamespaceRelationId ? object->objectId :
-		mgrepl_ddl_home_of(object);
-	const char *name = OidIsValid(schema) ? get_namespace_name(schema) : NULL;
-
-	return name != NULL && (IsReservedName(name) || strcmp(name, OWN_EXTENSION) == 0 ||
-							strcmp(name, "information_schema") == 0);
-}
-
-static bool
-is_compared(const ObjectAddress *object, HeapTuple row)
-{
-	Form_pg_type type = (Form_pg_type) GETSTRUCT(row);
-	Form_pg_trigger trigger = (Form_pg_trigger) GETSTRUCT(row);
-	Form_pg_constraint constraint = (Form_pg_constraint) GETSTRUCT(row);
-
-	switch (object->classId)
-	{
-		case RelationRelationId:
-			return object->objectSubId == 0 || !is_index(object->objectId);
-		case TypeRelationId:
-			return !IsTrueArrayType(type) &&
-				(!OidIsValid(type->typrelid) ||
-				 get_rel_relkind(type->typrelid) == RELKIND_COMPOSITE_TYPE);
-		case TriggerRelationId:
-			return !trigger->tgisinternal &&
-				strncmp(NameStr(trigger->tgname), MGREPL_CAPTURE_TRIGGER,
-						strlen(MGREPL_CAPTURE_TRIGGER)) != 0;
-		case ConstraintRelationId:
-			return !OidIsValid(constraint->conparentid) ||
-				(constraint->contype != CONSTRAINT_FOREIGN &&
-				 constraint->contype != CONSTRAINT_TRIGGER);
-		case ProcedureRelationId:
-			return !mgrepl_ddl_is_temporary_function(object->objectId);
-		case DatabaseRelationId:
-			return object->objectId == mgrepl_replicated_database();
-		default:
-			return true;
-	}
-}
-
-MgObjectName *
-mgrepl_object_name(const ObjectAddress *object, HeapTuple row)
-{
-	MgObjectName *name = palloc0(sizeof(MgObjectName));
-
-	if (!is_compared(object, row) || is_in_private_schema(object))
-		return NULL;
-	name->type = getObjectTypeDescription(object, true);
-
-	/* The name of the replicated database can differ between nodes. */
-	if (object->classId == DatabaseRelationId)
-		return name;
-	if (name->type == NULL ||
-		getObjectIdentityParts(object, &name->name, &name->args, true) == NULL ||
-		list_member_ptr(name->name, NULL) || list_member_ptr(name->args, NULL))
-		return NULL;
-	return name;
 }
 
 /* ---- object_access_hook ---- */
@@ -290,7 +215,7 @@ mgrepl_changes_note_drop(Oid class, Oid oid, int subid)
 	change = mgrepl_change_of(&object);
 	if ((change != NULL && change->is_new) || (row = mgrepl_object_row(&object)) == NULL ||
 		(class == ProcedureRelationId && !has_argument_types(row)) ||
-		(class == RelationRelationId && is_index(oid) && !get_index_isvalid(oid)) ||
+		(class == RelationRelationId && mgrepl_relation_is_index(oid) && !get_index_isvalid(oid)) ||
 		(name = mgrepl_object_name(&object, row)) == NULL)
 		return;
 	change = enter(class, oid, subid, 0);
@@ -492,7 +417,7 @@ hash_contents(const MgChange *change, uint64 *hash)
 	const MgChange *table;
 
 	if (attnum == 0)
-		return change->is_built && is_index(object->objectId) &&
+		return change->is_built && mgrepl_relation_is_index(object->objectId) &&
 			get_index_isvalid(object->objectId);
 	if (!(change->aspects & MG_ASPECT_DEFINITION) || mgrepl_object_row(object) == NULL)
 		return false;

@@ -14,13 +14,7 @@
 #include "catalog/objectaddress.h"
 #include "nodes/pg_list.h"
 
-/* The name of an object on every node, as pg_get_object_address() takes it */
-typedef struct MgObjectName
-{
-	char	   *type;
-	List	   *name;
-	List	   *args;
-} MgObjectName;
+#include "pg/catalog/object_name.h"
 
 typedef struct MgChange
 {
@@ -70,11 +64,5 @@ extern MgChange *mgrepl_changes_new_relation(Oid relid);
 
 /* Returns true if a recorded GRANT or REVOKE names this role. */
 extern bool mgrepl_changes_name_role(const char *role);
-
-/*
- * Returns NULL for an object that is not compared: one that is temporary, belongs to the system or
- * to mgrepl, or is an internal part of another.  "row" is its catalog row.
- */
-extern MgObjectName *mgrepl_object_name(const ObjectAddress *object, HeapTuple row);
 
 #endif							/* MGREPL_DDL_RECONCILE_CHANGES_H */

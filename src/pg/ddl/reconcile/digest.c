@@ -11,9 +11,10 @@
  *	  first message is absent.  Its hashes must stay as older members compute them.
  *
  * In a trial, a difference is an error and refuses the transaction.  At the writeset's seqno it is
- * only counted and logged, because an error would remove the node.  But if this machine's time
- * zones or locales can be the cause, the node waits (pg/writeset/environment.h).  A damaged node
- * leaves, because the origin need not have waited for its trial.
+ * counted and logged, because an error would remove the node or undo the commit.  Verification then
+ * decides whether the node's privileges are wrong.  But if this machine's time zones or locales can
+ * be the cause, the node waits (pg/writeset/environment.h).  A damaged node leaves, because the
+ * origin need not have waited for its trial.
  *
  * Second event body: u8 MG_MESSAGE_DEFINITIONS, u16 major version of PostgreSQL,
  * u16 number of objects, for each: text type, u8 n and texts of its name, u8 n and
@@ -49,6 +50,7 @@
 #include "core/buf.h"
 #include "pg/capture/install.h"
 #include "pg/catalog/ddl_definition.h"
+#include "pg/commit/verify_shared.h"
 #include "pg/ddl/reconcile/changes.h"
 #include "pg/ddl/reconcile/digest.h"
 #include "pg/ddl/reconcile/names.h"
@@ -79,6 +81,7 @@ static LocalTransactionId applied_in;
 /* In an applier: the MG_MESSAGE_RESULT that has just preceded, in the memory of the writeset */
 static mg_reader result;
 static bool has_result = false;
+static bool is_by_result = false;	/* the current comparison has it */
 
 /* In an applier: the record of changes awaits its comparison. */
 static bool is_recording = false;
@@ -350,6 +353,7 @@ read_definitions(mg_reader *r, bool *same_version)
 		mg_read_text(r, d->column, sizeof(d->column));
 		d->is_new = mg_read_u8(r) != 0;
 		d->hash = mg_read_u64(r);
+		d->result = is_by_result ? &result : NULL;
 
 		/* From PostgreSQL 18 on each NOT NULL is one, too. */
 		if (*same_version || strcmp(d->type, "table constraint") != 0)
@@ -500,11 +504,11 @@ require_comparable(mg_reader r)
 void
 mgrepl_digest_compare(const mg_reader *r)
 {
-	bool		by_result = has_result;
-	bool		is_nested = by_result && mgrepl_result_is_nested(result);
+	bool		is_nested = has_result && mgrepl_result_is_nested(result);
 	bool		must_agree = mgrepl_is_damaged() && !mgrepl_digest_expects_difference;
 	ErrorData  *error;
 
+	is_by_result = has_result;
 	has_result = false;
 	mgrepl_digest_expects_difference = false;
 
@@ -515,10 +519,10 @@ mgrepl_digest_compare(const mg_reader *r)
 		mgrepl_changes_end();
 		is_recording = false;
 	}
-	error = try_with(by_result && !is_nested ? compare_both : compare, *r);
-	if (error != NULL && try_with(take_names, *r) == NULL && !by_result)
+	error = try_with(is_by_result && !is_nested ? compare_both : compare, *r);
+	if (error != NULL && try_with(take_names, *r) == NULL && !is_by_result)
 		error = try_with(compare, *r);
-	if (error != NULL && by_result)
+	if (error != NULL && is_by_result)
 		error = is_nested ? NULL : try_with(compare_result, *r);
 	applied.n = 0;
 	require_comparable(*r);
@@ -531,6 +535,7 @@ mgrepl_digest_compare(const mg_reader *r)
 	if (mgrepl_in_trial() || mgrepl_environment_difference() != NULL || must_agree)
 		mgrepl_rethrow(error);
 	mgrepl_count(MG_COUNTER_DEFINITIONS_DIFFER, 1);
+	mgrepl_verify_doubt_privileges();
 	ereport(LOG,
 			(errmsg("mgrepl: object definitions differ from those on the node where a replicated statement was run: %s",
 					error->message),

@@ -56,7 +56,7 @@ extern void mgrepl_digest_begin_applied(void);
  * Applier: these take MG_MESSAGE_RESULT and MG_MESSAGE_DEFINITIONS, after the kind of the message.
  * The second gives new objects the origin's names and compares the result.  A difference raises an
  * error in a trial, on a damaged node, or if this machine can be its cause.  Otherwise it is
- * counted and logged.
+ * counted and logged, and left to verification.
  */
 extern void mgrepl_digest_note_result(const mg_reader *r);
 extern void mgrepl_digest_compare(const mg_reader *r);

@@ -10,6 +10,9 @@
  * Which is which: objects of one kind, of one table or schema, with the same definition but for
  * the name, in the order in which they were made.  Constraints come first, since their indexes
  * have the same names and do not tell which of them can be deferred.
+ *
+ * LIKE names its copies of statistics objects in the order of the originals' OIDs.  The short hash
+ * of such an object is empty, so the origin's full description tells them apart.
  */
 #include "postgres.h"
 
@@ -34,6 +37,7 @@
 #include "pg/ddl/reconcile/digest.h"
 #include "pg/ddl/reconcile/names.h"
 #include "pg/ddl/reconcile/own_index.h"
+#include "pg/ddl/reconcile/result.h"
 
 typedef struct Pair
 {
@@ -110,7 +114,9 @@ take_fitting(List **candidates, const MgDefinition *wanted, bool by_name, bool s
 		Candidate  *one = lfirst(lc);
 
 		if (strcmp(one->type, wanted->type) == 0 && same_names(one->name, wanted->name, !by_name) &&
-			(!same_version || mgrepl_digest_named(&one->wording, name) == wanted->hash))
+			(!same_version || mgrepl_digest_named(&one->wording, name) == wanted->hash) &&
+			(one->object.classId != StatisticExtRelationId || wanted->result == NULL ||
+			 mgrepl_result_fits_statistics(*wanted->result, one->object.objectId, wanted->name)))
 		{
 			*candidates = list_delete_cell(*candidates, lc);
 			return one;

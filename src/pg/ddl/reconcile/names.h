@@ -19,6 +19,7 @@ typedef struct MgDefinition
 	char		column[NAMEDATALEN];
 	bool		is_new;
 	uint64		hash;
+	const mg_reader *result;	/* the statement's MG_MESSAGE_RESULT, or NULL */
 } MgDefinition;
 
 /*

@@ -29,6 +29,7 @@
 #include "catalog/pg_database.h"
 #include "catalog/pg_default_acl.h"
 #include "catalog/pg_index.h"
+#include "catalog/pg_statistic_ext.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "utils/acl.h"
@@ -40,7 +41,6 @@
 #include "utils/syscache.h"
 
 #include "pg/catalog/object_facts.h"
-#include "pg/catalog/row_hash.h"
 #include "pg/ddl/reconcile/changes.h"
 #include "pg/ddl/reconcile/result.h"
 #include "pg/node/error.h"
@@ -83,20 +83,6 @@ typedef struct Described
 
 /* ---- this node's changes, by name ---- */
 
-static uint64
-key_of(const MgObjectName *name)
-{
-	uint64		hash = mgrepl_mix_text(0, name->type);
-	ListCell   *lc;
-
-	foreach(lc, name->name)
-		hash = mgrepl_mix_text(hash, lfirst(lc));
-	hash = mgrepl_mix_text(hash, NULL);
-	foreach(lc, name->args)
-		hash = mgrepl_mix_text(hash, lfirst(lc));
-	return hash;
-}
-
 /* Returns a list of Local in the order of the changes.  *by_name finds the same entries. */
 static List *
 collect_changes(HTAB **by_name)
@@ -124,7 +110,7 @@ collect_changes(HTAB **by_name)
 			continue;			/* dropped with its relation */
 		if (name == NULL)
 			continue;
-		key = key_of(name);
+		key = mgrepl_object_name_hash(name);
 		local = hash_search(*by_name, &key, HASH_ENTER, &found);
 		if (!found)
 		{
@@ -531,6 +517,41 @@ compare_object(const Described *origin, const Local *local, bool same_version)
 		compare_facts(origin, &object, change);
 }
 
+static bool
+have_equal_hashes(const List *facts, const List *others)
+{
+	ListCell   *fact;
+	ListCell   *other;
+
+	forboth(fact, facts, other, others)
+		if (((MgFact *) lfirst(fact))->hash != ((MgFact *) lfirst(other))->hash)
+			return false;
+	return list_length(facts) == list_length(others);
+}
+
+bool
+mgrepl_result_fits_statistics(mg_reader message, Oid statistics, const List *name)
+{
+	ObjectAddress object = {StatisticExtRelationId, statistics, 0};
+	MgObjectName wanted = {getObjectTypeDescription(&object, false), list_copy(name), NIL};
+	HeapTuple	row = mgrepl_object_row(&object);
+
+	if (mg_read_u16(&message) != MG_PG_MAJOR)
+		return true;
+	(void) mg_read_u8(&message);
+	namestrcpy(&((Form_pg_statistic_ext) GETSTRUCT(row))->stxname, llast(name));
+	while (mg_reader_left(&message) > 0)
+	{
+		Described	origin;
+
+		read_object(&message, &origin);
+		if (mgrepl_object_name_hash(&origin.name) == mgrepl_object_name_hash(&wanted))
+			return have_equal_hashes(origin.facts,
+									 mgrepl_object_facts(&object, row, origin.aspects, true));
+	}
+	return true;
+}
+
 /* An applier can drop an object and create it again, where the origin leaves it alone. */
 static void
 check_unlisted(const Local *local)
@@ -567,7 +588,7 @@ mgrepl_result_compare(mg_reader message)
 
 		CHECK_FOR_INTERRUPTS();
 		read_object(&message, &origin);
-		key = key_of(&origin.name);
+		key = mgrepl_object_name_hash(&origin.name);
 		local = hash_search(by_name, &key, HASH_FIND, NULL);
 		if (local != NULL)
 			local->is_listed = true;

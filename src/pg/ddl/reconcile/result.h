@@ -9,6 +9,8 @@
 
 #include "postgres.h"
 
+#include "nodes/pg_list.h"
+
 #include "core/buf.h"
 
 /*
@@ -25,5 +27,11 @@ extern bool mgrepl_result_is_nested(mg_reader message);
  * called in a subtransaction that is rolled back afterwards.
  */
 extern void mgrepl_result_compare(mg_reader message);
+
+/*
+ * Applier: returns false if this new statistics object would not equal the origin's under the
+ * given qualified name.  Returns true if the message does not tell.
+ */
+extern bool mgrepl_result_fits_statistics(mg_reader message, Oid statistics, const List *name);
 
 #endif							/* MGREPL_DDL_RECONCILE_RESULT_H */
