@@ -6,7 +6,7 @@
  * node can coordinate a pass.  A BEGIN ends the pass before it, so only one is ever running.
  *
  *	 BEGIN
- *	 for each piece of each table of each replicated database, one round:
+ *	 in each replicated database, one round for its privileges and for each piece of each table:
  *		 PIECE	 names the piece; each verifier arms (pg/commit/verify_shared.h) ...
  *		 READY	 ... and says so
  *		 TAKE	 each node takes a snapshot in the turn of this message, and hashes the piece
@@ -442,6 +442,10 @@ verify_table(const MgVerifyName *name)
 		c = pass.rows > rows_max ? not_compared : compare_piece(&piece, &c, &elapsed_us);
 		if (!pass_continues() || is_dropped(name))
 			return;
+
+		/* Releases before 1.7 do not compare privileges, and answer as for a missing table. */
+		if (c.other_columns && mgrepl_verify_is_privileges(name))
+			return;
 		if (piece.after.len == 0)
 			rows_max = pass.rows + c.capacity;
 		note_evidence(&piece, &c);
@@ -458,8 +462,8 @@ verify_table(const MgVerifyName *name)
 		piece.after = c.last;
 		piece.shape = c.shape;
 	}
-	pass.tables += name->table[0] != '\0' && c.result != MG_VERIFY_NOT_COMPARED &&
-		c.result != MG_VERIFY_DAMAGED && !c.other_columns;
+	pass.tables += name->table[0] != '\0' && !mgrepl_verify_is_privileges(name) &&
+		c.result != MG_VERIFY_NOT_COMPARED && c.result != MG_VERIFY_DAMAGED && !c.other_columns;
 }
 
 /* ---- a pass ---- */
@@ -565,6 +569,16 @@ has_more_to_do(const MgVerifyName *name)
 	return pass_continues() && pass.fewest >= 2 && !is_dropped(name);
 }
 
+static void
+verify_privileges(const MgVerifyName *database)
+{
+	MgVerifyName name = *database;
+
+	strlcpy(name.schema, MG_VERIFY_PRIVILEGES_SCHEMA, NAMEDATALEN);
+	strlcpy(name.table, MG_VERIFY_PRIVILEGES_TABLE, NAMEDATALEN);
+	verify_table(&name);
+}
+
 /* A database whose tables cannot be listed is reported, and does not stop the pass. */
 static void
 verify_database(const MgVerifyName *database)
@@ -585,6 +599,8 @@ verify_database(const MgVerifyName *database)
 		wait_for(never, RETRY_US << tries);
 	}
 	pass.cost_us += database->database != 0 ? VISIT_COST_US : 0;
+	if (tries < ROUNDS_MAX && has_more_to_do(database))
+		verify_privileges(database);
 	for (int i = 0; i < list_length(listing.tables) && has_more_to_do(database); i++)
 	{
 		MgVerifyName *name = list_nth(listing.tables, (first + i) % list_length(listing.tables));

@@ -34,6 +34,7 @@ use MgHttp;
 use MgLibpq;
 use MgLogs;
 use MgNetns ();
+use MgPrivileges;
 use MgSeccomp qw(restricted);
 use MgWitness;
 use MgXids;
@@ -685,6 +686,7 @@ our %all = (
 	  { serving => 1, destroys => 1, raises => ['damaged'], cause => \&_leave_damaged },
 	local_change =>
 	  { serving => 1, destroys => 1, raises => ['inconsistent'], cause => \&_change_locally },
+	wrapped_oids => { alone => 1, cause => \&MgPrivileges::grant_across_wraparound },
 	moved_data => { cause => _at_start(\&_move_data) },
 	moved_majority =>
 	  { alone => 1, raises => [qw(identity_lost voter_lost)], cause => \&_move_majority },

@@ -34,6 +34,7 @@
 #include "pg/admin/verify_value.h"
 #include "pg/capture/install.h"
 #include "pg/catalog/local_objects.h"
+#include "pg/catalog/privileges_hash.h"
 #include "pg/node/damage.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
@@ -300,6 +301,30 @@ hash_platform(const Source *scan)
 	return hash;
 }
 
+/* ---- privileges ---- */
+
+bool
+mgrepl_verify_is_privileges(const MgVerifyName *name)
+{
+	return strcmp(name->schema, MG_VERIFY_PRIVILEGES_SCHEMA) == 0 &&
+		strcmp(name->table, MG_VERIFY_PRIVILEGES_TABLE) == 0;
+}
+
+/* A difference proves nothing if a node has roles, objects or owners of its own. */
+static void
+hash_privileges(uint32 database, Snapshot snapshot, MgVerifyHashes *result)
+{
+	int64		deadline = mgrepl_now_us() + INT64CONST(1000) * MG_VERIFY_WHOLE_MS;
+	MgPrivilegesHash hash;
+
+	result->status = mgrepl_privileges_hash(snapshot, database == 0, deadline, &hash) ?
+		MG_VERIFY_HASHED : MG_VERIFY_SKIPPED;
+	result->hashes[MG_HASH_SHAPE] = 1;
+	result->hashes[MG_HASH_PLATFORM] = hash_platform(&(Source) {0}) + hash.objects;
+	result->hashes[MG_HASH_EXACT] = hash.privileges;
+	result->hashes[MG_HASH_LOOSE] = hash.of_extensions;
+}
+
 /* ---- rows ---- */
 
 /*
@@ -518,6 +543,11 @@ mgrepl_verify_hash_piece(const MgVerifyPiece *piece, Oid storage, char *serializ
 		hash_table_list(piece->name.database, snapshot, result);
 		return;
 	}
+	if (mgrepl_verify_is_privileges(&piece->name))
+	{
+		hash_privileges(piece->name.database, snapshot, result);
+		return;
+	}
 	relid = find_table(&piece->name, &current);
 	if (OidIsValid(relid) && !mgrepl_try_lock_relation(relid, AccessShareLock))
 		return;
@@ -544,6 +574,7 @@ mgrepl_verify_describe(const MgVerifyName *name)
 {
 	static char text[4 * NAMEDATALEN];
 	int			len = name->table[0] == '\0' ? snprintf(text, sizeof(text), "the list of tables") :
+		mgrepl_verify_is_privileges(name) ? snprintf(text, sizeof(text), "the privilege catalogs") :
 		snprintf(text, sizeof(text), "table \"%s.%s\"", name->schema, name->table);
 
 	if (name->database == 0)

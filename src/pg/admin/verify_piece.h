@@ -77,6 +77,12 @@ typedef struct MgVerifyHashes
 	MgVerifyKey last;			/* where the next piece starts */
 } MgVerifyHashes;
 
+/* The privileges of a database are compared as the only piece of a table with this name. */
+#define MG_VERIFY_PRIVILEGES_SCHEMA	"pg_catalog"
+#define MG_VERIFY_PRIVILEGES_TABLE	"privileges"
+
+extern bool mgrepl_verify_is_privileges(const MgVerifyName *name);
+
 /* The tables to verify, as a list of MgVerifyName.  A NULL snapshot means the current catalogs. */
 extern List *mgrepl_verify_tables(Snapshot snapshot);
 

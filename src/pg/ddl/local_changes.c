@@ -35,6 +35,7 @@
 #include "utils/syscache.h"
 
 #include "pg/catalog/local_objects.h"
+#include "pg/commit/verify_shared.h"
 #include "pg/ddl/local_changes.h"
 #include "pg/ddl/reconcile/pending.h"
 #include "pg/node/error.h"
@@ -350,6 +351,16 @@ note_unreported(Node *parsetree)
 				note_named(grant->objtype, lfirst(lc));
 }
 
+/* Privileges on tablespaces are always local, and are not compared. */
+static bool
+changes_privileges(Node *parsetree)
+{
+	if (IsA(parsetree, GrantStmt))
+		return ((GrantStmt *) parsetree)->objtype != OBJECT_TABLESPACE;
+	return IsA(parsetree, GrantRoleStmt) || IsA(parsetree, AlterDefaultPrivilegesStmt) ||
+		IsA(parsetree, DropOwnedStmt);
+}
+
 void
 mgrepl_local_call(const DdlCall *call, bool rolling)
 {
@@ -370,6 +381,8 @@ mgrepl_local_call(const DdlCall *call, bool rolling)
 		mgrepl_ddl_call_with_triggers(call);
 		note_unreported(parsetree);
 		record_notes(&this);
+		if (changes_privileges(parsetree))
+			mgrepl_verify_doubt_privileges();
 		if (IsA(parsetree, RefreshMatViewStmt))
 			mgrepl_local_note_rows(RangeVarGetRelid(((RefreshMatViewStmt *) parsetree)->relation,
 													NoLock, false));

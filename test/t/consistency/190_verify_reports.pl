@@ -172,6 +172,7 @@ locally(2, 'DELETE FROM big WHERE id = 5999; UPDATE guarded SET v = 2');
 locally(3, q{UPDATE kinds SET g = point(0, 0) WHERE id = 2499; CREATE INDEX own ON keyless (v)});
 locally(1, 'CREATE TABLE only_here ()');
 my $expected = <<'TEXT' =~ s/\n\z//rx;
+pg_catalog.privileges: rows may differ: n1
 public.big: rows differ: n2
 public.guarded: rows differ: n2
 public.keyless: definition differs: n3
@@ -185,10 +186,10 @@ my $metrics = HTTP::Tiny->new(proxy => undef, http_proxy => undef)
 SKIP:
 {
 	skip 'built without the HTTP endpoint', 1 if log_lines(3, 'mgrepl http: started') == 0;
-	like($metrics, qr/^mgrepl_verify_diverged_tables\ 2$ .* ^mgrepl_verify_suspect_tables\ 3$/msx,
+	like($metrics, qr/^mgrepl_verify_diverged_tables\ 2$ .* ^mgrepl_verify_suspect_tables\ 4$/msx,
 		'another node has the same findings, and exports them');
 }
-locally(1, 'DROP TABLE only_here');
+locally(1, 'DROP TABLE only_here; REVOKE SELECT ON big FROM PUBLIC');
 verify(1) for 1, 2;
 is(log_lines(1, 'verification of table "public.big" in database "postgres" at seqno'), 1, 'a difference is logged once');
 is($c->sql(1, 'SELECT nodes FROM mgrepl.stat_verify') . $c->status(2, 'node_state'),

@@ -253,6 +253,10 @@ is($c->sql($new, q{SELECT count(*) FROM pg_trigger WHERE tgrelid = 'lax'::regcla
 $c->refuses($new, 'SET mgrepl.replicate = off; BEGIN; REVOKE ALL ON DATABASE postgres FROM app; ALTER SCHEMA s OWNER TO admin; DROP TYPE span; DROP ROLE app',
 	'2BP01', qr/role "app" cannot be dropped/, 'an extension depends on its owner', no_hint => 1);
 
+$c->sql(1, 'SELECT mgrepl.verify()');
+is($c->sql(1, q{SELECT result FROM mgrepl.verify_findings WHERE table_name = 'pg_catalog.privileges'}), '',
+	'verification finds equal privileges');
+
 # ---- later statements do the same on both ----
 $c->sql(1, $_) for 'ALTER TABLE x DROP CONSTRAINT x_pkey', 'ALTER TABLE px DROP CONSTRAINT px_pkey', 'ALTER TABLE pp DETACH PARTITION p1', 'ALTER TABLE p1 DROP CONSTRAINT own',
 	'DROP INDEX zz CASCADE', 'DROP TABLE mails, mails_by, mails_checked CASCADE', 'DROP DOMAIN mail CASCADE', 'DROP FUNCTION mails', 'SET ROLE app; DROP EXTENSION citext';
