@@ -24,7 +24,6 @@ static struct
 	int64		began_us;
 	uint64		file_check;		/* the number of its request */
 	uint64		damage_count;	/* at its start */
-	uint32		doubts;			/* likewise */
 	bool		agrees;			/* all members have equal rows, where they can be compared */
 	bool		has_gaps;		/* a table cannot be compared exactly */
 	bool		is_partial;		/* a member or a table was left out this time */
@@ -58,9 +57,9 @@ pause_us(void)
 void
 mgrepl_evidence_begin_pass(bool requested, bool is_whole)
 {
+	mgrepl_history_begin_pass();
 	evidence.began_us = mgrepl_now_us();
 	evidence.damage_count = mgrepl_damage_count();
-	evidence.doubts = pg_atomic_read_u32(&mgrepl_verify_shared->doubts);
 	evidence.file_check =
 		mgrepl_damage_request_check(requested ? MG_CHECK_URGENT : MG_CHECK_BACKGROUND);
 	evidence.agrees = true;
@@ -126,7 +125,6 @@ accept_agreement(void)
 		mgrepl_damage_retest() != MG_RETEST_BAD_PAGES)
 		clear_damage(evidence.damage_count);
 	if (mgrepl_is_damaged() || mgrepl_damage_count() != evidence.damage_count ||
-		pg_atomic_read_u32(&mgrepl_verify_shared->doubts) != evidence.doubts ||
 		mgrepl_condition_find(MG_COND_VOLUME_UNAVAILABLE, InvalidOid, NULL) ||
 		!all_nodes_are_present())
 		return;

@@ -11,10 +11,7 @@
 #include "utils/relcache.h"
 #include "utils/reltrigger.h"
 
-/*
- * The name of the trigger that captures a table's rows; PostgreSQL puts "_" and a number behind it.
- */
-#define MGREPL_CAPTURE_TRIGGER	"00_mgrepl_capture"
+#include "pg/catalog/object_name.h"
 
 /*
  * Gives the table its capture trigger if it should have one (an ordinary table, permanent, not in a

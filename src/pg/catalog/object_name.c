@@ -14,7 +14,6 @@
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 
-#include "pg/capture/install.h"
 #include "pg/catalog/ddl_local.h"
 #include "pg/catalog/object_name.h"
 #include "pg/catalog/row_hash.h"

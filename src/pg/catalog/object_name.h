@@ -12,6 +12,9 @@
 #include "catalog/objectaddress.h"
 #include "nodes/pg_list.h"
 
+/* The name of the trigger that captures a table's rows.  PostgreSQL appends "_" and an OID. */
+#define MGREPL_CAPTURE_TRIGGER	"00_mgrepl_capture"
+
 /* The name of an object on every node, as pg_get_object_address() takes it */
 typedef struct MgObjectName
 {

@@ -8,7 +8,6 @@
 
 #include "pg/commit/verify_shared.h"
 #include "pg/node/shmem.h"
-#include "pg/storage/history.h"
 
 #define TYPE_AT		1
 #define ROUND_AT	14
@@ -38,7 +37,6 @@ mgrepl_verify_shmem_init(void)
 	pg_atomic_init_u64(&v->armed, 0);
 	pg_atomic_init_u64(&v->taken, 0);
 	pg_atomic_init_u32(&v->read_errors, 0);
-	pg_atomic_init_u32(&v->doubts, 0);
 	pg_atomic_init_u64(&v->requested, 0);
 	pg_atomic_init_u64(&v->served, 0);
 	pg_atomic_init_u64(&v->leave_in_view, 0);
@@ -56,14 +54,6 @@ void
 mgrepl_verify_forget(void)
 {
 	noted.len = 0;
-}
-
-void
-mgrepl_verify_doubt_privileges(void)
-{
-	(void) pg_atomic_fetch_add_u32(&mgrepl_verify_shared->doubts, 1);
-	if (!mgrepl_history_has(MG_HISTORY_SHARED))
-		mgrepl_history_note(MG_HISTORY_SHARED);
 }
 
 static void

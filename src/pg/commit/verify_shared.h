@@ -105,8 +105,6 @@ typedef struct MgVerifyShared
 
 	pg_atomic_uint32 read_errors;	/* damage met by the verifier and its visitor [atomic] */
 
-	pg_atomic_uint32 doubts;	/* calls of mgrepl_verify_doubt_privileges() [atomic] */
-
 	pg_atomic_uint64 requested;	/* calls of mgrepl.verify() [atomic] */
 	pg_atomic_uint64 served;	/* calls that a completed pass has followed [atomic] */
 
@@ -134,13 +132,6 @@ extern void mgrepl_verify_forget(void);
 
 /* Verifier: takes the oldest message out of the inbox; returns false if it is empty. */
 extern bool mgrepl_verify_receive(MgVerifyMessage *message);
-
-/*
- * This node's privileges may now differ from those of the others, perhaps in the same way as on
- * further nodes.  Its data therefore outvotes no node until a later pass, which starts early, finds
- * no difference (pg/storage/history.h).  Any process can call this.  It raises no error.
- */
-extern void mgrepl_verify_doubt_privileges(void);
 
 /* Wakes the verifier.  Returns false if it is not running. */
 extern bool mgrepl_verify_wake(void);

@@ -35,11 +35,11 @@
 #include "utils/syscache.h"
 
 #include "pg/catalog/local_objects.h"
-#include "pg/commit/verify_shared.h"
 #include "pg/ddl/local_changes.h"
 #include "pg/ddl/reconcile/pending.h"
 #include "pg/node/error.h"
 #include "pg/node/final_error.h"
+#include "pg/storage/history.h"
 #include "pg/util/compat.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_local_rows);
@@ -382,7 +382,7 @@ mgrepl_local_call(const DdlCall *call, bool rolling)
 		note_unreported(parsetree);
 		record_notes(&this);
 		if (changes_privileges(parsetree))
-			mgrepl_verify_doubt_privileges();
+			mgrepl_history_note(MG_HISTORY_DOUBTED);
 		if (IsA(parsetree, RefreshMatViewStmt))
 			mgrepl_local_note_rows(RangeVarGetRelid(((RefreshMatViewStmt *) parsetree)->relation,
 													NoLock, false));

@@ -17,6 +17,7 @@ static const char *const files[MG_HISTORY_COUNT] = {
 	[MG_HISTORY_SHARED] = "pgsql_tmp.mgrepl_shared",	/* each copy notes this itself */
 	[MG_HISTORY_SUSPECT] = "mgrepl_suspect",
 	[MG_HISTORY_REFUTED] = "pgsql_tmp.mgrepl_refuted",
+	[MG_HISTORY_DOUBTED] = "pgsql_tmp.mgrepl_doubted",
 };
 
 bool
@@ -41,10 +42,21 @@ mgrepl_history_is_empty(void)
 }
 
 void
+mgrepl_history_begin_pass(void)
+{
+	if (!mgrepl_history_has(MG_HISTORY_DOUBTED))
+		return;
+	mgrepl_history_note(MG_HISTORY_SHARED);
+	if (mgrepl_history_has(MG_HISTORY_SHARED))
+		mgrepl_flag_file_set(DIRECTORY, files[MG_HISTORY_DOUBTED], false);
+}
+
+void
 mgrepl_history_clear(void)
 {
 	for (MgHistory event = 0; event < MG_HISTORY_COUNT; event++)
-		mgrepl_flag_file_set(DIRECTORY, files[event], false);
+		if (event != MG_HISTORY_DOUBTED)
+			mgrepl_flag_file_set(DIRECTORY, files[event], false);
 }
 
 /*

@@ -50,7 +50,6 @@
 #include "core/buf.h"
 #include "pg/capture/install.h"
 #include "pg/catalog/ddl_definition.h"
-#include "pg/commit/verify_shared.h"
 #include "pg/ddl/reconcile/changes.h"
 #include "pg/ddl/reconcile/digest.h"
 #include "pg/ddl/reconcile/names.h"
@@ -60,6 +59,7 @@
 #include "pg/node/damage.h"
 #include "pg/node/error.h"
 #include "pg/node/final_error.h"
+#include "pg/storage/history.h"
 #include "pg/util/compat.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/capture_event.h"
@@ -535,7 +535,7 @@ mgrepl_digest_compare(const mg_reader *r)
 	if (mgrepl_in_trial() || mgrepl_environment_difference() != NULL || must_agree)
 		mgrepl_rethrow(error);
 	mgrepl_count(MG_COUNTER_DEFINITIONS_DIFFER, 1);
-	mgrepl_verify_doubt_privileges();
+	mgrepl_history_note(MG_HISTORY_DOUBTED);
 	ereport(LOG,
 			(errmsg("mgrepl: object definitions differ from those on the node where a replicated statement was run: %s",
 					error->message),
