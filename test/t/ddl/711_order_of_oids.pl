@@ -126,6 +126,13 @@ like($c->try(2, 'SET ROLE lead; REVOKE SELECT ON t FROM reader')->{err},
 	'a REVOKE that acts as another role than the GRANT warns');
 is($c->try(2, 'SET ROLE lead; REVOKE GRANT OPTION FOR SELECT ON t FROM reader')->{err}, '',
 	'it does not warn of a privilege that it does not name');
+$c->sql(1, 'GRANT UPDATE ON columns TO older, newer WITH GRANT OPTION');
+as_lead(1, 'GRANT UPDATE (a) ON columns TO reader');
+$c->settle;
+like($c->try(2, 'SET ROLE lead; REVOKE UPDATE ON columns FROM reader')->{err},
+	qr/privileges that role "older" has granted on column a of table columns were not revoked/,
+	'a REVOKE on a table warns of its columns');
+$c->sql(2, 'SET ROLE older; REVOKE UPDATE (a) ON columns FROM reader');
 $c->sql(1, 'REVOKE SELECT ON t FROM older CASCADE');
 grantors_are('reader', '', 'CASCADE revokes the privilege on all nodes');
 

@@ -210,6 +210,23 @@ find_remaining(const GrantStmt *stmt, const ObjectAddress *object, const List *g
 	return NULL;
 }
 
+/* The same, but for a table it includes the columns.  Sets *object to the one with the entry. */
+static const AclItem *
+find_remaining_within(const GrantStmt *stmt, ObjectAddress *object, const List *grantors)
+{
+	const AclItem *item = find_remaining(stmt, object, grantors);
+
+	if (object->classId != RelationRelationId || object->objectSubId != 0)
+		return item;
+	while (item == NULL && SearchSysCacheExists2(ATTNUM, ObjectIdGetDatum(object->objectId),
+												 Int16GetDatum(object->objectSubId + 1)))
+	{
+		object->objectSubId++;
+		item = find_remaining(stmt, object, grantors);
+	}
+	return item;
+}
+
 void
 mgrepl_grantors_check_revoked(Node *stmt)
 {
@@ -222,8 +239,9 @@ mgrepl_grantors_check_revoked(Node *stmt)
 	foreach(lc, mgrepl_changes())
 	{
 		const MgChange *change = lfirst(lc);
+		ObjectAddress object = change->object;
 		const AclItem *item = change->aspects != MG_ASPECT_PRIVILEGES ? NULL :
-			find_remaining((GrantStmt *) stmt, &change->object, grantors);
+			find_remaining_within((GrantStmt *) stmt, &object, grantors);
 		const char *grantor;
 
 		if (item == NULL)
@@ -232,7 +250,7 @@ mgrepl_grantors_check_revoked(Node *stmt)
 		ereport(WARNING,
 				(errcode(ERRCODE_WARNING_PRIVILEGE_NOT_REVOKED),
 				 errmsg("privileges that role \"%s\" has granted on %s were not revoked",
-						grantor, getObjectDescription(&change->object, false)),
+						grantor, getObjectDescription(&object, false)),
 				 errdetail("The statement acted as another of the current user's roles."),
 				 errhint("Run SET ROLE %s, and repeat the statement.", quote_identifier(grantor))));
 		return;
