@@ -389,6 +389,8 @@ announce(const MgVerifyName *name, const Comparison *worst)
 static void
 note_evidence(const MgVerifyPiece *piece, const Comparison *c)
 {
+	NodeSet		nodes = c->nodes;
+
 	if (c->result == MG_VERIFY_DAMAGED)
 		pass.unreadable |= c->nodes;
 	if (c->other_columns || c->result == MG_VERIFY_ROWS_DIFFER)
@@ -398,9 +400,13 @@ note_evidence(const MgVerifyPiece *piece, const Comparison *c)
 
 	/* Local writes may be the cause, and a state transfer copies them with their record. */
 	pass.unfit |= c->written;
-	pass.diverged |= c->nodes;
+
+	/* Privileges do not replace earlier evidence, because they do not always make a node leave. */
+	if (mgrepl_verify_is_privileges(&piece->name))
+		nodes &= ~pass.diverged;
+	pass.diverged |= nodes;
 	for (int i = 0; i < pass.n_nodes; i++)
-		if ((c->nodes >> i & 1) != 0)
+		if ((nodes >> i & 1) != 0)
 			pass.nodes[i].evidence = *piece;
 }
 

@@ -210,6 +210,12 @@ own_objections(void)
 {
 	uint8		flags = would_rebuild() ? 0 : MG_VERIFY_STAYS;
 
+	/*
+	 * Only replicated DDL shows whose privileges are right.  Any other difference can be intended,
+	 * or can date from a release that did not compare them.
+	 */
+	if (mgrepl_verify_is_privileges(&state->piece.name) && !mgrepl_history_has(MG_HISTORY_DEVIATED))
+		flags |= MG_VERIFY_STAYS;
 	if (mgrepl_node_state() != MG_NODE_SYNCED)
 		flags |= MG_VERIFY_VETO;
 	return flags;

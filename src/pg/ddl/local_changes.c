@@ -382,7 +382,7 @@ mgrepl_local_call(const DdlCall *call, bool rolling)
 		note_unreported(parsetree);
 		record_notes(&this);
 		if (changes_privileges(parsetree))
-			mgrepl_history_note(MG_HISTORY_DOUBTED);
+			mgrepl_history_note(MG_HISTORY_SHARED);
 		if (IsA(parsetree, RefreshMatViewStmt))
 			mgrepl_local_note_rows(RangeVarGetRelid(((RefreshMatViewStmt *) parsetree)->relation,
 													NoLock, false));

@@ -17,7 +17,8 @@ static const char *const files[MG_HISTORY_COUNT] = {
 	[MG_HISTORY_SHARED] = "pgsql_tmp.mgrepl_shared",	/* each copy notes this itself */
 	[MG_HISTORY_SUSPECT] = "mgrepl_suspect",
 	[MG_HISTORY_REFUTED] = "pgsql_tmp.mgrepl_refuted",
-	[MG_HISTORY_DOUBTED] = "pgsql_tmp.mgrepl_doubted",
+	[MG_HISTORY_DEVIATED] = "pgsql_tmp.mgrepl_deviated",
+	[MG_HISTORY_JUST_DEVIATED] = "pgsql_tmp.mgrepl_just_deviated",
 };
 
 bool
@@ -44,18 +45,18 @@ mgrepl_history_is_empty(void)
 void
 mgrepl_history_begin_pass(void)
 {
-	if (!mgrepl_history_has(MG_HISTORY_DOUBTED))
+	if (!mgrepl_history_has(MG_HISTORY_JUST_DEVIATED))
 		return;
-	mgrepl_history_note(MG_HISTORY_SHARED);
-	if (mgrepl_history_has(MG_HISTORY_SHARED))
-		mgrepl_flag_file_set(DIRECTORY, files[MG_HISTORY_DOUBTED], false);
+	mgrepl_history_note(MG_HISTORY_DEVIATED);
+	if (mgrepl_history_has(MG_HISTORY_DEVIATED))
+		mgrepl_flag_file_set(DIRECTORY, files[MG_HISTORY_JUST_DEVIATED], false);
 }
 
 void
 mgrepl_history_clear(void)
 {
 	for (MgHistory event = 0; event < MG_HISTORY_COUNT; event++)
-		if (event != MG_HISTORY_DOUBTED)
+		if (event != MG_HISTORY_JUST_DEVIATED)
 			mgrepl_flag_file_set(DIRECTORY, files[event], false);
 }
 

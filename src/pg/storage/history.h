@@ -13,10 +13,11 @@
 
 typedef enum MgHistory
 {
-	MG_HISTORY_SHARED = 0,		/* it was copied, or its storage was unavailable for a while */
+	MG_HISTORY_SHARED = 0,		/* it was copied, lacked a volume, or had a local GRANT */
 	MG_HISTORY_SUSPECT,			/* it was damaged or on a wrong volume, and may have lost rows */
 	MG_HISTORY_REFUTED,			/* it is known to be wrong; a copy does not inherit this */
-	MG_HISTORY_DOUBTED,			/* its privileges may have changed since the last pass began */
+	MG_HISTORY_DEVIATED,		/* replicated DDL had another result here than on its origin */
+	MG_HISTORY_JUST_DEVIATED,	/* the same, since the last pass began */
 	MG_HISTORY_COUNT
 } MgHistory;
 
@@ -26,7 +27,7 @@ extern bool mgrepl_history_is_empty(void);
 
 /*
  * A verification pass calls the first function when it begins, and the second if it has found no
- * difference.  An MG_HISTORY_DOUBTED that was noted in between remains for the next pass.
+ * difference.  An MG_HISTORY_JUST_DEVIATED that was noted in between remains for the next pass.
  */
 extern void mgrepl_history_begin_pass(void);
 extern void mgrepl_history_clear(void);

@@ -1,6 +1,7 @@
 #!/usr/bin/perl
-# Verification treats a node with other privileges like one with other rows.  It removes no node
-# for a difference that has no effect, that can be intended, or that the majority has caused.
+# Verification treats a node with other privileges after DDL like one with other rows.  It removes
+# no node for a difference that has no effect, that can be intended or old, or that the majority
+# has caused.
 
 use strict;
 use warnings;
@@ -26,8 +27,8 @@ sub locally
 	return $c->sql($i, "SET mgrepl.replicate = off; $sql");
 }
 
-my $report = q{SELECT nodes, (SELECT string_agg(concat_ws(' ', table_name, result, nodes), '; ')
-	FROM mgrepl.verify_findings) FROM mgrepl.stat_verify};
+my $report = q{SELECT nodes, (SELECT string_agg(concat_ws(' ', table_name, result, nodes), '; '
+	ORDER BY table_name) FROM mgrepl.verify_findings) FROM mgrepl.stat_verify};
 
 # A node that one pass has made leave takes no part in the next one.
 sub stay
@@ -55,8 +56,11 @@ locally(3, 'CREATE ROLE own; GRANT SELECT ON t TO own');
 stay('rows may differ n3', 'the privileges of a local role are only reported');
 locally(3, 'DROP OWNED BY own; DROP ROLE own');
 
-# Desynced, node 2 vetoes the removal, so that each kind of object can be tried.
-$c->sql(2, 'SELECT mgrepl.desync(true)');
+locally($_, 'CREATE TABLE notes (id int)') for $c->all;
+locally(3, 'GRANT SELECT ON notes TO a');
+stay('rows differ n3; public.notes not compared', 'so are those on a local table of each node');
+locally($_, 'DROP TABLE notes') for $c->all;
+
 for my $privilege (
 	'UPDATE ON t', 'UPDATE (id) ON t', 'USAGE ON s', 'EXECUTE ON FUNCTION f', 'USAGE ON TYPE e',
 	'CREATE ON SCHEMA public', 'SELECT ON LARGE OBJECT 7', 'USAGE ON FOREIGN SERVER v',
@@ -69,23 +73,28 @@ for my $privilege (
 	stay('rows differ n3', "verification finds GRANT $privilege");
 	locally(3, "$prefix REVOKE $privilege FROM a");
 }
-$c->sql(2, 'SELECT mgrepl.desync(false)');
-$c->wait_synced(2);
-$c->wait_sql($_, 'SELECT count(*) FROM mgrepl.members WHERE desynced', 0) for $c->all;
 stay('', 'all differences are undone');
 
 locally($_, 'GRANT UPDATE ON t TO a') for 1, 2;
 stay('rows differ n3', 'local grants do not outvote a node');
+is(join(' ', map { $c->status($_, 'data_independent') } $c->all), 'no no yes',
+	'the nodes with local grants are not independent');
 locally(3, 'GRANT UPDATE ON t TO a');
 stay('', 'the third node has the grant too');
 
-# mgrepl does not notice this change.  A later statement has another result on these nodes.
+# Like a difference from release 1.6, this change leaves no trace in a node's history.
+my $unnoticed = q{UPDATE pg_class SET relacl = acldefault('s', relowner) ||
+	makeaclitem('a'::regrole, relowner, 'USAGE', false) WHERE oid = 's'::regclass};
+
+locally($_, $unnoticed) for 2, 3;
+stay('rows differ n1', 'a difference of unknown origin is only reported');
+
+# A later statement has another result on these nodes.
 sub drift
 {
 	my (@nodes) = @_;
 
-	locally($_, q{UPDATE pg_class SET relacl = acldefault('s', relowner) ||
-		makeaclitem('a'::regrole, relowner, 'USAGE', false) WHERE oid = 's'::regclass}) for @nodes;
+	locally($_, $unnoticed) for @nodes;
 	$c->sql(1, "$MgCluster::unconfirmed; REVOKE SELECT ON s FROM a");
 	$c->settle;
 	return;

@@ -535,7 +535,7 @@ mgrepl_digest_compare(const mg_reader *r)
 	if (mgrepl_in_trial() || mgrepl_environment_difference() != NULL || must_agree)
 		mgrepl_rethrow(error);
 	mgrepl_count(MG_COUNTER_DEFINITIONS_DIFFER, 1);
-	mgrepl_history_note(MG_HISTORY_DOUBTED);
+	mgrepl_history_note(MG_HISTORY_JUST_DEVIATED);
 	ereport(LOG,
 			(errmsg("mgrepl: object definitions differ from those on the node where a replicated statement was run: %s",
 					error->message),
