@@ -52,6 +52,7 @@
 #include "pg/groups/groups.h"
 #include "pg/node/shmem.h"
 #include "pg/node/xids.h"
+#include "pg/submit/login.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/run_as.h"
@@ -383,6 +384,7 @@ mgrepl_notifier_main(Datum arg)
 		MemoryContextReset(scratch);
 		MemoryContextSwitchTo(scratch);
 		pause = mgrepl_chain_watch(pause);
+		pause = mgrepl_login_watch(pause);	/* last, because the others can reset the latch */
 		if (command_is_done() && mgrepl_notify_command[0] != '\0')
 		{
 			Situation	now = situation();

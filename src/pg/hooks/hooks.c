@@ -76,6 +76,7 @@
 #include "pg/sst/dump_expressions.h"
 #include "pg/storage/gaps.h"
 #include "pg/storage/tablespaces.h"
+#include "pg/submit/login.h"
 #include "pg/submit/retry.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/submit/takeover.h"
@@ -128,6 +129,8 @@ on_shmem_startup(void)
 static void
 on_client_authentication(Port *port, int status)
 {
+	if (status == STATUS_OK)
+		mgrepl_login_start_session(port);
 	if (prev_client_authentication != NULL)
 		prev_client_authentication(port, status);
 	if (status == STATUS_OK)
@@ -194,6 +197,7 @@ on_executor_start(QueryDesc *query, int flags)
 {
 	mgrepl_final_error_check();
 	mgrepl_drain_before_statement();
+	(void) mgrepl_login_check();
 	mgrepl_bfabort_check_block();
 	mgrepl_cluster_locks_check();
 	mgrepl_secrets_check_plan(query->plannedstmt);
@@ -393,6 +397,7 @@ on_process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	bool		suspended;
 
 	check_final_error(pstmt);
+	(void) mgrepl_login_check();
 	mgrepl_barrier_before_utility(pstmt->utilityStmt);
 
 	/* This is outermost so that it covers all steps into which a statement is divided. */

@@ -42,6 +42,7 @@
 #include "pg/shortcut/recent_writes.h"
 #include "pg/sst/own_fit.h"
 #include "pg/submit/direct.h"
+#include "pg/submit/login.h"
 #include "pg/submit/takeover.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
@@ -91,6 +92,7 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(mgrepl_chain_shmem_size());
 	RequestAddinShmemSpace(mgrepl_health_shmem_size());
 	RequestAddinShmemSpace(mgrepl_direct_shmem_size());
+	RequestAddinShmemSpace(mgrepl_login_shmem_size());
 	RequestAddinShmemSpace(mgrepl_recent_writes_shmem_size());
 	RequestAddinShmemSpace(mgrepl_fit_shmem_size());
 	RequestAddinShmemSpace(mgrepl_cancel_shmem_size());
@@ -254,6 +256,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_chain_shmem_init();
 	mgrepl_health_shmem_init();
 	mgrepl_direct_shmem_init();
+	mgrepl_login_shmem_init();
 	mgrepl_recent_writes_shmem_init();
 	mgrepl_fit_shmem_init();
 	mgrepl_cancel_shmem_init();

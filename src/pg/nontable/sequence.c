@@ -55,6 +55,7 @@
 #include "pg/patch/builtins.h"
 #include "pg/shortcut/unlocked.h"
 #include "pg/submit/durability.h"
+#include "pg/submit/login.h"
 #include "pg/submit/retry.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/util/clock.h"
@@ -318,6 +319,7 @@ draw_from_cluster(Drawn *seq, Relation rel)
 {
 	MgDraw		draw = {.needs_order = must_follow_time(seq->relid),.needs_request = seq->ordered};
 
+	mgrepl_login_require();
 	if (draw.needs_order)
 		mgrepl_sync_wait_for_sequence();
 	if (!mgrepl_sequence_reuse(seq->relid, rel->rd_rel->relfilenode, &draw))

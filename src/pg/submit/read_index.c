@@ -52,6 +52,21 @@ has_reached(MgReached what, uint64 value)
 	return pg_atomic_read_u64(&mgrepl_shared->reached[what]) >= value;
 }
 
+uint64
+mgrepl_read_index_request(void)
+{
+	return take_ticket(false);
+}
+
+uint64
+mgrepl_read_index_of_ticket(uint64 ticket)
+{
+	if (ticket == 0 || !has_reached(MG_REACHED_TICKET, ticket))
+		return MG_NO_INDEX;
+	pg_read_barrier();
+	return pg_atomic_read_u64(&mgrepl_shared->reads.index);
+}
+
 /* The failure of another node delays an answer until its eviction at most, and an election. */
 static int
 failover_ms(void)
@@ -74,7 +89,6 @@ is_over(int limit_ms, int64 waited_us, bool has_index)
 MgReadResult
 mgrepl_read_index_wait_for(uint64 index, bool may_lease, int limit_ms)
 {
-	MgReads    *shared = &mgrepl_shared->reads;
 	uint64		ticket = index == MG_NO_INDEX ? take_ticket(may_lease) : 0;
 	int64		start_us = mg_clock_monotonic_us();
 	int64		asked_us = start_us;
@@ -82,13 +96,10 @@ mgrepl_read_index_wait_for(uint64 index, bool may_lease, int limit_ms)
 	for (;;)
 	{
 		int64		now_us = mg_clock_monotonic_us();
+		uint64		answer = mgrepl_read_index_of_ticket(ticket);
 
-		if (ticket != 0 && has_reached(MG_REACHED_TICKET, ticket))
+		if (answer != MG_NO_INDEX)
 		{
-			uint64		answer;
-
-			pg_read_barrier();
-			answer = pg_atomic_read_u64(&shared->index);
 			index = Min(index, answer);
 			ticket = 0;
 		}

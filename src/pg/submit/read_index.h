@@ -24,6 +24,12 @@ typedef enum MgReadResult
 /* Returns the index of this node's lease and keeps the lease alive, or returns MG_NO_INDEX. */
 extern uint64 mgrepl_read_index_of_lease(void);
 
+/* Requests a read index without waiting for it, and returns the request's ticket. */
+extern uint64 mgrepl_read_index_request(void);
+
+/* Returns a read index for that ticket, or MG_NO_INDEX if it is not answered yet or is 0. */
+extern uint64 mgrepl_read_index_of_ticket(uint64 ticket);
+
 /*
  * Waits until this node has committed all transactions that were acknowledged before the call.
  * Without "may_lease", this includes all that were visible on any node, and no clock is trusted.

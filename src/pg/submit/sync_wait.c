@@ -33,6 +33,7 @@
 #include "pg/patch/snapshots.h"
 #include "pg/patch/statement_start.h"
 #include "pg/shortcut/state.h"
+#include "pg/submit/login.h"
 #include "pg/submit/read_index.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/util/compat.h"
@@ -259,6 +260,7 @@ wait_for_cluster(bool is_late)
 		return false;
 	mgrepl_note_sync_wait_skipped(false);
 	AcceptInvalidationMessages();
+	mgrepl_login_check_current();
 	return true;
 }
 
@@ -326,7 +328,9 @@ begin_statement(bool is_utility)
 	announced_at = GetCurrentStatementStartTimestamp();
 	if (!mgrepl_is_transparent() || (IsolationUsesXactSnapshot() && mgrepl_statement_has_read()))
 		return;
-	if (replaces_wait(is_utility))
+
+	/* A shortcut would leave a pending login unchecked. */
+	if (mgrepl_login_check() && replaces_wait(is_utility))
 		AcceptInvalidationMessages();
 	else if (!wait_for_cluster(false))
 		return;

@@ -238,6 +238,10 @@ MgReindexIndex(Oid index)
 #define MgOwnsDatabase(oid, role)	object_ownercheck(DatabaseRelationId, (oid), (role))
 #define MgTablespaceAclCheck(oid, role, mode) \
 	object_aclcheck(TableSpaceRelationId, (oid), (role), (mode))
+#define MgDatabaseAclCheck(oid, role, mode) \
+	object_aclcheck(DatabaseRelationId, (oid), (role), (mode))
+#define MgFunctionAclCheck(oid, role, mode) \
+	object_aclcheck(ProcedureRelationId, (oid), (role), (mode))
 #define MgAttrMapByName(in, out)	build_attrmap_by_name((in), (out), false)
 #else
 #define MgTruncate(rels, relids, logged, restart)	ExecuteTruncateGuts((rels), (relids), (logged), DROP_RESTRICT, (restart))
@@ -246,6 +250,8 @@ MgReindexIndex(Oid index)
 #define MgAllSettings(n)	(*(n) = GetNumConfigOptions(), get_guc_variables())
 #define MgTablespaceAclCheck(oid, role, mode) \
 	pg_tablespace_aclcheck((oid), (role), (mode))
+#define MgDatabaseAclCheck(oid, role, mode)	pg_database_aclcheck((oid), (role), (mode))
+#define MgFunctionAclCheck(oid, role, mode)	pg_proc_aclcheck((oid), (role), (mode))
 #define MgAttrMapByName(in, out)	build_attrmap_by_name((in), (out))
 #endif
 

@@ -27,14 +27,25 @@
 bool		mgrepl_is_applier = false;
 int			mgrepl_applier = -1;
 
+static void (*check_session) (void) = NULL;
+
+void
+mgrepl_ready_before_write(void (*check) (void))
+{
+	check_session = check;
+}
+
 void
 mgrepl_commit_require_ready(void)
 {
 	uint32		service = mgrepl_capture_pending() ? MG_SERVE_FURTHER_WRITES : MG_SERVE_WRITES;
 
-	if (mgrepl_clustered() &&
-		(mgrepl_node_obstacles(service) & ~MG_COND_BIT(MG_COND_XID_LIMIT)) != 0)
+	if (!mgrepl_clustered())
+		return;
+	if ((mgrepl_node_obstacles(service) & ~MG_COND_BIT(MG_COND_XID_LIMIT)) != 0)
 		mgrepl_node_require(service);
+	if (check_session != NULL)
+		check_session();
 }
 
 void

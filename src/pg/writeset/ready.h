@@ -18,7 +18,10 @@ extern int	mgrepl_applier;
  */
 extern void mgrepl_commit_require_ready(void);
 
-/* The same before a change of rows or of the schema, which xid_limit forbids as well. */
+/* From now on, that function calls "check" last.  The check may wait and raise errors. */
+extern void mgrepl_ready_before_write(void (*check) (void));
+
+/* As mgrepl_commit_require_ready() before a change of rows or schema, which xid_limit forbids. */
 extern void mgrepl_commit_require_writable(void);
 
 /* The same for reading what is replicated, unless mgrepl.dirty_reads is on. */
