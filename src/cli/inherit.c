@@ -222,7 +222,8 @@ take_setting(heir *h, const mg_donor_setting *s)
 	const char *of_cluster = mg_entry_value(s->entry);
 	const char *own = conf_get(&h->own, s->name);
 	bool		is_mode = strcmp(s->name, "mgrepl.mode") == 0 ||
-		strcmp(s->name, "mgrepl.databases") == 0;
+		strcmp(s->name, "mgrepl.databases") == 0 ||
+		strcmp(s->name, "mgrepl.prepared_transactions") == 0;
 	bool		is_copied = strstr(s->source, CONF_AUTO_FILE) != NULL;
 	mg_program	program;
 

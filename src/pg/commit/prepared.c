@@ -46,6 +46,7 @@
 #include "utils/snapmgr.h"
 
 #include "core/buf.h"
+#include "pg/commit/prepare_setting.h"
 #include "pg/commit/prepared.h"
 #include "pg/conflict/make_way.h"
 #include "pg/conflict/prepared_advisory.h"
@@ -331,6 +332,8 @@ mgrepl_prepared_run(const TransactionStmt *stmt, bool top_level, QueryCompletion
 {
 	bool		commits = stmt->kind == TRANS_STMT_COMMIT_PREPARED;
 
+	if (stmt->kind == TRANS_STMT_PREPARE)
+		mgrepl_prepare_setting_check(stmt->gid);
 	if ((stmt->kind != TRANS_STMT_PREPARE && !commits && stmt->kind != TRANS_STMT_ROLLBACK_PREPARED) ||
 		!mgrepl_in_database() || !mgrepl_clustered())
 		return false;

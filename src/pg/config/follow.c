@@ -40,7 +40,11 @@ static const struct
 {
 	const char *name;
 	const char *key;			/* in STATE_FILE */
-}			inherited[] = {{"mgrepl.mode", "mode"}, {"mgrepl.databases", "databases"}};
+}			inherited[] = {
+	{"mgrepl.mode", "mode"},
+	{"mgrepl.databases", "databases"},
+	{"mgrepl.prepared_transactions", "prepared_transactions"}
+};
 
 typedef struct Pass
 {

@@ -3,8 +3,8 @@
  *
  * Each entry is applied once, so a later ALTER SYSTEM SET overrides it on this node.  A value is
  * written again if its line disappears.  A change that this server rejects is logged, and is tried
- * again after each reload.  A new node also takes mgrepl.mode and mgrepl.databases from the node
- * whose data it has, unless it sets them itself.
+ * again after each reload.  A new node also takes mgrepl.mode, mgrepl.databases and
+ * mgrepl.prepared_transactions from the node whose data it has, unless it sets them itself.
  *
  * After each reload, the node also saves its own settings for backups (MG_CONFIGURATION_FILE).
  */

@@ -18,6 +18,7 @@
 #include "utils/memutils.h"
 
 #include "pg/commit/commit.h"
+#include "pg/commit/prepare_setting.h"
 #include "pg/commit/token.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/groups/atomic.h"
@@ -85,8 +86,8 @@ prepare_in(List *writers)
 
 		/* Two groups can be databases of one cluster.  The rest identifies the coordinator. */
 		part->remote = ((MgLink *) lfirst(cell))->remote;
-		snprintf(part->gid, GIDSIZE, "mgrepl_groups:%s:%d:%d:%d:%u", token, list_length(parts),
-				 (int32) hash_bytes((const uint8 *) node, (int) strlen(node)),
+		snprintf(part->gid, GIDSIZE, MG_GROUP_GID_PREFIX "%s:%d:%d:%d:%u", token,
+				 list_length(parts), (int32) hash_bytes((const uint8 *) node, (int) strlen(node)),
 				 MyProcPid, MgProcLxid(MyProc));
 		parts = lappend(parts, part);
 		MemoryContextSwitchTo(caller);

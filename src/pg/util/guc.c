@@ -102,6 +102,7 @@ int			mgrepl_osu_method = MG_OSU_TOI;
 bool		mgrepl_replicate = true;
 LocalTransactionId mgrepl_replicate_changed_in = InvalidLocalTransactionId;
 bool		mgrepl_slot_home = true;
+bool		mgrepl_prepared_transactions = true;
 bool		mgrepl_dirty_reads = false;
 bool		mgrepl_sync_wait = false;
 bool		mgrepl_donor_rejects_queries = false;
@@ -778,6 +779,11 @@ define_cluster(void)
 							 "Method by which schema changes reach the nodes.",
 							 "TOI replicates DDL to all nodes. RSU runs a compatible change on this node only, which is desynced meanwhile.",
 							 &mgrepl_osu_method, MG_OSU_TOI, osu_method_options,
+							 PGC_SUSET, 0, NULL, NULL, NULL);
+	DefineCustomBoolVariable("mgrepl.prepared_transactions",
+							 "Allows clients to run PREPARE TRANSACTION.",
+							 "mgrepl raises max_prepared_transactions, so that parameter cannot forbid it.",
+							 &mgrepl_prepared_transactions, true,
 							 PGC_SUSET, 0, NULL, NULL, NULL);
 	DefineCustomBoolVariable("mgrepl.log_conflicts",
 							 "Logs transactions that fail because of a conflict with another node.",

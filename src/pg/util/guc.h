@@ -78,6 +78,7 @@ extern int	mgrepl_osu_method;			/* mgrepl.osu_method: MgOsuMethod */
 extern bool mgrepl_replicate;			/* mgrepl.replicate: superuser, per session; off: writes stay local */
 extern LocalTransactionId mgrepl_replicate_changed_in;	/* the last transaction that has switched it */
 extern bool mgrepl_slot_home;			/* mgrepl.slot_home: see pg/followers/home.h */
+extern bool mgrepl_prepared_transactions;	/* mgrepl.prepared_transactions: clients may prepare */
 extern bool mgrepl_dirty_reads;			/* mgrepl.dirty_reads: read also outside the primary component */
 extern bool mgrepl_sync_wait;			/* mgrepl.sync_wait: reads see what was committed anywhere before */
 extern bool mgrepl_donor_rejects_queries;	/* mgrepl.donor_rejects_queries */

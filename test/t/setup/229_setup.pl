@@ -120,6 +120,7 @@ is( sql('b', 'SELECT count(*) FROM t', map { "SHOW $_" } qw(mgrepl.mode archive_
 	"... with the data and the mode, but not the donor's addresses or archive");
 is(sql('b', q{SELECT current_setting('mgrepl.databases'), replicated FROM mgrepl.databases WHERE name = 'postgres'}),
 	'*|t', '... and all databases are replicated');
+is(sql('b', 'SHOW mgrepl.prepared_transactions'), 'off', '... and clients cannot prepare transactions');
 is(sql('a', $logins), 1, 'a used token no longer logs in');
 {
 	local $ENV{PGPASSFILE} = "$dir/a/mgrepl.pgpass";
@@ -159,6 +160,7 @@ ends(
 is(sql('copy', 'SET mgrepl.dirty_reads = on', 'SELECT count(*) FROM t'), 2, '... with the deleted rows');
 is(sql('copy', 'SHOW archive_mode', 'SHOW mgrepl.gcache_dir', 'SELECT count(*) FROM mgrepl.members'),
 	"off\npgsql_tmp.mgrepl\n0", '... outside the cluster');
+is(sql('copy', 'SHOW mgrepl.prepared_transactions'), 'off', '... and still without prepared transactions');
 system_or_bail('pg_ctl', '-D', "$dir/copy", '-m', 'fast', '-s', 'stop');
 ends(run_on('copy', 'mgreplctl', 'init', place('copy'), "--listen-address=$host_a:5702"),
 	5, qr/already belongs to a cluster/, "init refuses a stopped server with a cluster's data");
