@@ -101,6 +101,9 @@ sub waits
 my $optimistic = "options='-c mgrepl.mode=optimistic'";
 
 # ---- node 3 lacks the changes ----
+# DROP ROLE would wait for the answer of a node that is not desynced.
+$c->sql(3, 'SELECT mgrepl.desync(true)');
+$c->wait_sql(1, 'SELECT count(*) FROM mgrepl.members WHERE desynced', 1);
 $c->pause_appliers(3);
 $c->unconfirmed(1, join ';', (map { $refused{$_}[0] } sort keys %refused),
 	q{ALTER ROLE p_writer PASSWORD 'new'},
@@ -153,6 +156,7 @@ $c->sql(1, q{ALTER ROLE p_valid LOGIN PASSWORD 'old'; ALTER ROLE p_writer PASSWO
 $c->settle;
 like($c->try(3, "\\connect postgres barred")->{err}, qr/role "barred" is not permitted to log in/,
 	'a current node refuses a login as PostgreSQL does');
+$c->sql(3, 'SELECT mgrepl.desync(false)');
 
 # ---- a node outside the cluster ----
 $c->sql(3, 'SELECT mgrepl.leave()');
