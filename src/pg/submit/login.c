@@ -38,8 +38,11 @@
 /* The notifier checks less often the longer a login is pending, but at least at this interval. */
 #define POLL_MAX_MS		100
 
-/* A new session is not terminated, because PostgreSQL may be about to refuse it with a reason. */
-#define STARTUP_MS		1000
+/*
+ * A refused session is terminated only after this time, because SIGTERM gives the client no reason.
+ * Meanwhile, a session that is starting or was waiting for the node reports the refusal itself.
+ */
+#define GRACE_MS		1000
 
 typedef enum LoginState
 {
@@ -63,6 +66,7 @@ typedef struct Login
 	int64		began_us;		/* by mg_clock_monotonic_us(); with "pid", identifies the login */
 	uint64		ticket;			/* for a read index; 0: the lease has supplied one */
 	uint64		index;			/* the lowest read index so far, or MG_NO_INDEX */
+	int64		decided_us;		/* valid unless the login is pending */
 	bool		is_signaled;
 
 	/* What was accepted */
@@ -243,12 +247,16 @@ static void
 update_entry(LoginEntry *entry, const Login *login)
 {
 	Login	   *stored = &entry->login;
+	int64		now_us = mg_clock_monotonic_us();
 
 	SpinLockAcquire(&entry->mutex);
 	if (stored->pid == login->pid && stored->began_us == login->began_us)
 	{
 		if (stored->state == LOGIN_PENDING)
+		{
 			stored->state = login->state;
+			stored->decided_us = now_us;
+		}
 		stored->index = Min(stored->index, login->index);
 		stored->is_signaled |= login->is_signaled;
 	}
@@ -418,11 +426,12 @@ terminate(Login *login)
 	login->is_signaled = true;
 }
 
-/* Returns the age of the login in milliseconds if it needs further attention, else -1. */
+/* Returns the age of the login's state in milliseconds, or -1 if it needs no more attention. */
 static long
 watch_entry(LoginEntry *entry)
 {
 	Login		login = read_entry(entry);
+	int64		since_us;
 	long		age_ms;
 
 	if (login.state == LOGIN_PENDING)
@@ -433,8 +442,9 @@ watch_entry(LoginEntry *entry)
 	}
 	if (login.state == LOGIN_NONE || login.state == LOGIN_ADMITTED || login.is_signaled)
 		return -1;
-	age_ms = (long) ((mg_clock_monotonic_us() - login.began_us) / 1000);
-	if (login.state == LOGIN_PENDING || age_ms < STARTUP_MS)
+	since_us = login.state == LOGIN_PENDING ? login.began_us : login.decided_us;
+	age_ms = (long) ((mg_clock_monotonic_us() - since_us) / 1000);
+	if (login.state == LOGIN_PENDING || age_ms < GRACE_MS)
 		return age_ms;
 	terminate(&login);
 	update_entry(entry, &login);
