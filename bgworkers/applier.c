@@ -68,6 +68,7 @@
 #include "pg/submit/confirm.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/util/session.h"
 #include "pg/writeset/circumstances.h"
 #include "pg/writeset/environment.h"
 #include "pg/writeset/ready.h"
@@ -85,7 +86,8 @@
 #define TELL_AFTER_MS		1000	/* what passes so soon is not told */
 #define RENEW_MS			10000	/* see renew_process */
 #define NEW_FOR_MS			60000	/* see leave_to_new_process */
-#define POOL_IDLE_MS		10000	/* then an applier of the pool ends */
+#define POOL_IDLE_MS		10000	/* then an applier of the pool ends, unless it stays */
+#define CONNECT_LOCK_WAIT	"100ms"		/* see connect_without_work */
 #define CONNECT_AGAIN_MS	200
 #define COUNTS_MS			1000	/* an idle applier keeps what it has counted for no longer */
 
@@ -697,7 +699,7 @@ apply_claimed(int n)
 	(void) pgstat_report_stat(false);	/* each second, under load */
 }
 
-/* Returns when the applier retires, or has been idle for "idle_ms" unless that is 0. */
+/* Returns when the applier retires, or has been idle for "idle_ms" (unless 0) and need not stay. */
 static void
 serve(long idle_ms)
 {
@@ -717,7 +719,8 @@ serve(long idle_ms)
 		}
 		if (idle_ms != 0 && idle_since == 0)
 			idle_since = GetCurrentTimestamp();
-		else if (idle_ms != 0 && TimestampDifferenceExceeds(idle_since, GetCurrentTimestamp(), (int) idle_ms))
+		else if (idle_ms != 0 && TimestampDifferenceExceeds(idle_since, GetCurrentTimestamp(), (int) idle_ms) &&
+				 !mgrepl_order_pool_stays(number))
 			return;
 		counts_due = report_counts();
 		if (mgrepl_apply_is_over() || !mgrepl_order_idle(number))
@@ -812,6 +815,21 @@ leave_unconnected(int code, Datum arg)
 }
 
 /*
+ * The resolver ignores an applier without a group, yet the pool counts on this one for the next
+ * writeset.  The holder of the database's lock may be waiting for that writeset, so give up soon.
+ */
+static bool
+connect_without_work(void)
+{
+	bool		has_database;
+
+	mgrepl_session_override("lock_timeout", CONNECT_LOCK_WAIT);
+	has_database = connect_to(pool_database);
+	mgrepl_session_override("lock_timeout", "0");
+	return has_database;
+}
+
+/*
  * The group is claimed before the connection, so that the resolver sees a wait for the lock of the
  * database.  An earlier writeset may still have to create it.  If it is missing at the turn, the
  * group fails in the main database, like any other that cannot be applied.
@@ -828,14 +846,17 @@ mgrepl_pool_applier_main(const MgWork *work)
 		proc_exit(0);			/* the provider no longer needs it */
 	before_shmem_exit(leave_unconnected, 0);
 	n = claim();
-	if (n == 0 || (!OidIsValid(mgrepl_database_oid_of(pool_database)) && !wait_for_turn(claimed[0].seqno)))
+	if (n == 0 && !mgrepl_order_pool_stays(number))
 		proc_exit(0);
-	has_database = connect_to(pool_database);
+	if (n > 0 && !OidIsValid(mgrepl_database_oid_of(pool_database)) && !wait_for_turn(claimed[0].seqno))
+		proc_exit(0);
+	has_database = n > 0 ? connect_to(pool_database) : connect_without_work();
 	before_shmem_exit(leave_ring, 0);
 	is_connected = true;
 	if (has_turn())
 		tell_connected();
-	apply_claimed(n);
+	if (n > 0)
+		apply_claimed(n);
 	if (has_database)
 		serve(POOL_IDLE_MS);
 }

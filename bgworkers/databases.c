@@ -83,10 +83,10 @@ static MgWorkKind tidier = KIND("mgrepl_database_tidy_main", 1);
 static void
 run(MgWork work)
 {
-	BackgroundWorkerHandle *process;
+	MgWorkRequest request;
 
-	if (mgrepl_work_start(work, &process) == MG_WORK_STARTED)
-		(void) WaitForBackgroundWorkerShutdown(process);
+	if (mgrepl_work_start(work, &request) == MG_WORK_STARTED)
+		(void) WaitForBackgroundWorkerShutdown(request.handle);
 }
 
 /* It has made way for a statement of another node, or the node is just joining. */

@@ -537,10 +537,26 @@ mgrepl_joiner_main(const MgWork *work)
 	proc_exit(0);
 }
 
+/* In the provider */
+static struct
+{
+	MgWorkRequest request;
+	bool		discard_old;
+}			latest;
+
 bool
 mgrepl_joiner_start(bool discard_old)
 {
 	static MgWorkKind joiner = {.type = "mgrepl joiner",.function = "mgrepl_joiner_main"};
+	MgWork		work = {.kind = &joiner,.args = {discard_old}};
 
-	return mgrepl_work_start((MgWork) {.kind = &joiner,.args = {discard_old}}, NULL) == MG_WORK_STARTED;
+	latest.discard_old = discard_old;
+	return mgrepl_work_start_watched(work, &latest.request) == MG_WORK_STARTED;
+}
+
+bool
+mgrepl_joiner_start_has_failed(bool *discard_old)
+{
+	*discard_old = latest.discard_old;
+	return mgrepl_work_take_failure(&latest.request);
 }

@@ -15,6 +15,9 @@
 /* False if there is no room for another worker (max_worker_processes). */
 extern bool mgrepl_joiner_start(bool discard_old);
 
+/* Returns true once if the postmaster could not start that worker, and gives back its argument. */
+extern bool mgrepl_joiner_start_has_failed(bool *discard_old);
+
 extern PGDLLEXPORT void mgrepl_joiner_main(const MgWork *work);
 
 #endif							/* MGREPL_JOINER_H */

@@ -225,7 +225,8 @@ become_command(char *const *argv, pid_t parent)
 	_exit(127);
 }
 
-static void
+/* Returns false if the start must be tried again. */
+static bool
 command_start(const Situation *now)
 {
 	char		uuid[MG_UUID_TEXT_BYTES];
@@ -247,7 +248,7 @@ command_start(const Situation *now)
 				(errcode_for_file_access(),
 				 errmsg("mgrepl: could not execute mgrepl.notify_command \"%s\": %m", mgrepl_notify_command),
 				 errhint("The command must be a file that the server's operating system user can execute.")));
-		return;
+		return true;
 	}
 	mg_uuid_format(&now->uuid, uuid);
 	snprintf(number, sizeof(number), "%d", now->index);
@@ -265,10 +266,11 @@ command_start(const Situation *now)
 	if (child < 0)
 	{
 		child = 0;
-		ereport(LOG, (errmsg("mgrepl: could not fork a process for mgrepl.notify_command: %m")));
-		return;
+		ereport(LOG, (errmsg("mgrepl: could not fork a process for mgrepl.notify_command, will retry: %m")));
+		return false;
 	}
 	(void) setpgid(child, child);
+	return true;
 }
 
 /* The whole group: what it has started ends with it. */
@@ -350,6 +352,7 @@ mgrepl_notifier_main(Datum arg)
 {
 	MemoryContext scratch;
 	Situation	told = {.index = -1};
+	TimestampTz fork_again_at = 0;	/* 0: the command was started for "told" */
 
 	mgrepl_worker_init("mgrepl notifier");
 	pqsignal(SIGCHLD, on_child);
@@ -389,16 +392,19 @@ mgrepl_notifier_main(Datum arg)
 		{
 			Situation	now = situation();
 
-			if (!is_same(&told, &now))
+			if (fork_again_at != 0 ? GetCurrentTimestamp() >= fork_again_at : !is_same(&told, &now))
 			{
 				if (told.members != NULL)
 					pfree(told.members);
 				told = now;
 				told.members = MemoryContextStrdup(TopMemoryContext, now.members);
-				command_start(&now);
+				fork_again_at = command_start(&now) ? 0 :
+					TimestampTzPlusMilliseconds(GetCurrentTimestamp(), CHILD_LOOK_MS);
 			}
 		}
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | WL_TIMEOUT, child != 0 ? Min(pause, CHILD_LOOK_MS) : pause, MgWaitEvent(MAIN));
+		if (child != 0 || fork_again_at != 0)
+			pause = Min(pause, CHILD_LOOK_MS);
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | WL_TIMEOUT, pause, MgWaitEvent(MAIN));
 		ResetLatch(MyLatch);
 		MG_COME_LATE(1);
 	}

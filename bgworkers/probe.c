@@ -29,6 +29,7 @@ static struct
 {
 	int64		wanted_until_ms;
 	int64		login_at_ms;
+	MgWorkRequest login;
 
 	/* the test connection */
 	int			fd;				/* -1: there is none */
@@ -113,12 +114,18 @@ test_login(int64 now_ms)
 		.type = "mgrepl probe",.function = "mgrepl_health_probe_main",.limit = 1
 	};
 
+	/* Connections that hang before their login can take all child slots of the postmaster. */
+	if (mgrepl_work_take_failure(&probe.login) && !mgrepl_condition_is_raised(MG_COND_LOGINS_FAIL))
+		(void) mgrepl_condition_raise(MG_COND_LOGINS_FAIL, (MgEvidence) {
+			.detail = "the postmaster could not start a process",
+			.remedy = MG_WORK_NO_PROCESS_HINT
+		});
 	if (now_ms < probe.login_at_ms ||
 		(now_ms >= probe.wanted_until_ms && !mgrepl_condition_is_raised(MG_COND_LOGINS_FAIL)) ||
 		pg_atomic_read_u32(&mgrepl_shared->database) != MG_DATABASE_THERE)
 		return;
 	probe.login_at_ms = now_ms + LOGIN_MS;
-	if (mgrepl_work_start((MgWork) {.kind = &login}, NULL) == MG_WORK_REFUSED)
+	if (mgrepl_work_start_watched((MgWork) {.kind = &login}, &probe.login) == MG_WORK_REFUSED)
 		(void) mgrepl_condition_clear(MG_COND_LOGINS_FAIL);
 }
 

@@ -22,7 +22,6 @@
 #include "pg/util/waits.h"
 
 #define PAUSE_MAX_MS	100L
-#define IDLE_MS			10000L	/* then a sequencer of another database ends */
 #define UPGRADE_POLL_MS 10L
 
 static void
@@ -64,7 +63,7 @@ serve(bool may_end)
 		if (conflict)
 			pause_ms = Min(Max(1, 2 * pause_ms), PAUSE_MAX_MS);
 		events = WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | (conflict || may_end ? WL_TIMEOUT : 0),
-						   conflict ? pause_ms : IDLE_MS, MgWaitEvent(MAIN));
+						   conflict ? pause_ms : MG_SEQUENCER_IDLE_MS, MgWaitEvent(MAIN));
 		ResetLatch(MyLatch);
 		MG_COME_LATE(1);
 	}

@@ -668,6 +668,7 @@ mgrepl_provider_main(Datum arg)
 	before_shmem_exit(at_exit, 0);
 
 	require_system_calls();
+	mgrepl_pool_require_threads();
 	mg_memory_give_back();
 	mg_memory_in_files(mgrepl_gcache_dir);
 	mgrepl_me.now = mg_clock_monotonic_us();

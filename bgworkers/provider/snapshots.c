@@ -148,6 +148,24 @@ is_ring_over(void)
 	return mgrepl_provider_holds_no_longer() && mgrepl_provider_ring_is_drained();
 }
 
+/* If the joiner could not be started, a transfer fails, and a removal is requested again. */
+static void
+watch_joiner_start(void)
+{
+	bool		discard_old;
+
+	if (!mgrepl_joiner_start_has_failed(&discard_old))
+		return;
+	if (mgrepl_transfer_stage() == MG_TRANSFER_ORDERED)
+		mgrepl_transfer_fail("could not start a background worker for the state transfer",
+							 MG_WORK_NO_PROCESS_HINT);
+	else
+	{
+		mgrepl_me.clean_due = true;
+		mgrepl_me.old_there |= discard_old;
+	}
+}
+
 /* Looks after the transfer, and after what transfers leave behind. */
 void
 mgrepl_provider_watch_snapshot(void)
@@ -155,6 +173,7 @@ mgrepl_provider_watch_snapshot(void)
 	MgTransfer *t = &mgrepl_shared->transfer;
 	uint32		adopting;
 
+	watch_joiner_start();
 	if (mgrepl_me.ordered_at == 0)
 	{
 		if ((!mgrepl_me.clean_due && !mgrepl_me.old_there) || mgrepl_me.now < mgrepl_me.clean_at || mgrepl_provider_shutdown_asked)

@@ -204,7 +204,10 @@ mg_monitor_enlist(mg_monitor *m, int worker, int id)
 	w->waits_for = 0;
 	w->retires = false;
 	if (id < 0)
+	{
 		w->database = 0;
+		w->stays = false;
+	}
 }
 
 /* Moves *claimed past what others have, what needs nobody, and what is not of its kind. */

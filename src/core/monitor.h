@@ -71,6 +71,7 @@ typedef struct mg_monitor_worker
 	/* In the pool */
 	uint32_t	database;		/* 0: the place is free */
 	bool		retires;		/* it must take nothing more, and end */
+	bool		stays;			/* it does not end for being idle */
 	mg_seqno	used;			/* the last seqno that it has taken */
 } mg_monitor_worker;
 

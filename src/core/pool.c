@@ -3,6 +3,9 @@
  */
 #include "core/pool.h"
 
+/* After this many seqnos without work, an applier makes room even for another's second applier. */
+#define LONG_IDLE_SEQNOS	MG_MONITOR_ENTRIES
+
 /* The entries of one database that wait in the window */
 typedef struct demand
 {
@@ -16,7 +19,8 @@ typedef struct supply
 {
 	int			n_used;
 	int			n_own;			/* appliers of that database */
-	int			n_coming;		/* of these, how many will reach its first entry by themselves */
+	int			n_starting;		/* of these, how many have no process yet */
+	int			n_coming;		/* of the others, how many reach its first entry by themselves */
 	bool		frees_soon;		/* some applier retires */
 	bool		any_behind;		/* some applier can finish without that entry */
 	mg_monitor_worker *free;
@@ -78,7 +82,8 @@ count_applier(supply *s, mg_monitor_worker *w, const demand *d)
 		s->oldest_idle = w;
 	else if (!w->idle && w->busy < d->first)
 	{
-		s->n_coming += is_own;
+		s->n_starting += is_own && w->id < 0;
+		s->n_coming += is_own && w->id >= 0;
 		s->any_behind = true;
 	}
 	else if (!w->idle)
@@ -135,8 +140,29 @@ make_room(const supply *s, bool is_first, mg_wakes *wakes)
 	}
 }
 
+/* The running appliers of the database are too few, and none of them is idle. */
+static void
+add_applier(const supply *s, const demand *d, bool is_first, int size, int per_database,
+			mg_wakes *wakes)
+{
+	int			n_expected = s->n_coming + s->n_starting;
+
+	if (d->n <= n_expected * MG_UNCLAIMED_PER_WORKER ||
+		(n_expected > 0 && s->n_own >= per_database))
+		return;
+	if (s->n_used < size)
+	{
+		MG_ASSERT(s->free != NULL && s->free->id < 0 && s->free->busy == 0);
+		s->free->database = d->database;
+	}
+	else if (n_expected == 0)
+		make_room(s, is_first, wakes);
+	else if (s->oldest_idle != NULL && s->oldest_idle->used + LONG_IDLE_SEQNOS < d->first)
+		make_room(s, false, wakes);
+}
+
 void
-mg_pool_dispatch(mg_monitor *m, int size, int per_database, mg_wakes *wakes)
+mg_pool_dispatch(mg_monitor *m, int size, int per_database, bool starts_fail, mg_wakes *wakes)
 {
 	demand		demands[MG_POOL_SIZE];
 	int			n = find_demands(m, demands);
@@ -153,14 +179,85 @@ mg_pool_dispatch(mg_monitor *m, int size, int per_database, mg_wakes *wakes)
 			s.own_idle->idle = false;
 			wake(wakes, s.own_idle);
 		}
-		else if (s.n_used < size && (s.n_coming == 0 || s.n_own < per_database))
-		{
-			MG_ASSERT(s.free != NULL && s.free->id < 0 && s.free->busy == 0);
-			s.free->database = demands[i].database;
-		}
-		else if (s.n_coming == 0)
-			make_room(&s, i == 0, wakes);
+		else if (!starts_fail || s.n_own == 0)
+			add_applier(&s, &demands[i], i == 0, size, per_database, wakes);
+		else if (i == 0 && s.n_coming == 0 && s.own_ahead != NULL)
+			step_back(s.own_ahead, wakes);
 	}
+}
+
+/* Returns a place of the database, or NULL.  One that has a process is preferred. */
+static mg_monitor_worker *
+find_place(mg_monitor *m, uint32_t database)
+{
+	mg_monitor_worker *starting = NULL;
+
+	for (int i = MG_MONITOR_POOL; i < MG_MONITOR_AHEAD; i++)
+	{
+		mg_monitor_worker *w = &m->workers[i];
+
+		if (w->database != database || w->retires)
+			continue;
+		if (w->id >= 0)
+			return w;
+		starting = w;
+	}
+	return starting;
+}
+
+static int
+count_used(const mg_monitor *m)
+{
+	int			n = 0;
+
+	for (int i = MG_MONITOR_POOL; i < MG_MONITOR_AHEAD; i++)
+		n += m->workers[i].database != 0;
+	return n;
+}
+
+void
+mg_pool_keep(mg_monitor *m, const uint32_t *databases, int n)
+{
+	for (int i = MG_MONITOR_POOL; i < MG_MONITOR_AHEAD; i++)
+		m->workers[i].stays = false;
+	for (int i = 0; i < n; i++)
+	{
+		mg_monitor_worker *w = find_place(m, databases[i]);
+
+		MG_ASSERT(databases[i] != 0);
+		if (w != NULL)
+			w->stays = true;
+	}
+}
+
+void
+mg_pool_assign(mg_monitor *m, int size, uint32_t database)
+{
+	MG_ASSERT(size <= MG_POOL_SIZE && database != 0);
+	if (find_place(m, database) != NULL || count_used(m) >= size)
+		return;
+	for (int i = MG_MONITOR_POOL; i < MG_MONITOR_AHEAD; i++)
+	{
+		if (m->workers[i].database != 0)
+			continue;
+		m->workers[i].database = database;
+		m->workers[i].stays = true;
+		return;
+	}
+}
+
+mg_seqno
+mg_pool_unserved(const mg_monitor *m)
+{
+	int			worker;
+	const mg_order_entry *next = mg_monitor_next(m, &worker);
+
+	if (next == NULL || next->kind != MG_ORDER_REMOTE || next->taken)
+		return 0;
+	for (int i = 0; i < MG_MONITOR_AHEAD; i++)
+		if (m->workers[i].id >= 0 && m->workers[i].database == next->database)
+			return 0;
+	return next->seqno;
 }
 
 bool
@@ -182,11 +279,7 @@ mg_pool_join(mg_monitor *m, int worker, int id)
 int
 mg_pool_cancel(mg_monitor *m, int worker)
 {
-	int			n = 0;
-
 	if (mg_pool_is_starting(m, worker))
-		m->workers[worker].database = 0;
-	for (int i = MG_MONITOR_POOL; i < MG_MONITOR_AHEAD; i++)
-		n += m->workers[i].database != 0;
-	return n;
+		mg_monitor_enlist(m, worker, -1);
+	return count_used(m);
 }

@@ -35,6 +35,7 @@ use MgLibpq;
 use MgLogs;
 use MgNetns ();
 use MgPrivileges;
+use MgProcesses;
 use MgSeccomp qw(restricted);
 use MgWitness;
 use MgXids;
@@ -630,6 +631,12 @@ our %all = (
 	  { serving => 1, raises => ['connections_full'], cause => \&_fill_connections },
 	old_snapshot => { alone => 1, raises => ['xid_age'], cause => _forget_snapshot(1_500_000_000) },
 	exhausted_xids => { alone => 1, raises => ['xid_limit'], cause => _forget_snapshot(1_000_000) },
+	failing_forks => {
+		serving => 1, raises => [qw(out_of_processes logins_fail)],
+		cause => sub { MgProcesses::fail_forks($_[0]->postmaster($_[1]) // return) } },
+	login_flood => {
+		serving => 1, raises => [qw(out_of_processes logins_fail)],
+		cause => sub { MgProcesses::flood($_[0]->node($_[1])) } },
 
 	# ---- configuration ----
 	read_only => {

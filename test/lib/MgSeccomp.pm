@@ -6,6 +6,7 @@ use strict;
 use warnings;
 
 use Cwd;
+use Errno ();
 use Exporter qw(import);
 use PostgreSQL::Test::Utils;
 
@@ -73,7 +74,8 @@ sub _build
 	return;
 }
 
-# Returns the start of a command line.  A call is killed, or fails if its name ends with "=EPERM".
+# Returns the start of a command line.  A call is killed, or fails if its name ends with an
+# error such as "=EPERM".
 sub restricted
 {
 	my (@calls) = @_;
@@ -83,7 +85,7 @@ sub restricted
 	for my $call (@calls)
 	{
 		my ($name, $fails) = split /=/x, $call;
-		push @rules, $name eq 'netlink' ? $name : "$number{$name}:" . ($fails ? 1 : 0);
+		push @rules, $name eq 'netlink' ? $name : "$number{$name}:" . ($fails ? Errno->can($fails)->() : 0);
 	}
 	return ($program, @rules, '--');
 }

@@ -33,6 +33,7 @@ typedef struct plant
 	int			size;
 	uint32_t	databases;
 	int			starts;
+	bool		starts_fail;	/* and no process exits by itself */
 	mg_wakes	wakes;
 } plant;
 
@@ -87,7 +88,8 @@ run_applier(plant *p, int i)
 
 	if (a->n > 0 && w->step_back)
 		give_back(p, i);
-	else if (i >= MG_MONITOR_POOL && ((a->n == 0 && w->retires) || test_random_below(500) == 0))
+	else if (i >= MG_MONITOR_POOL &&
+			 ((a->n == 0 && w->retires) || (!p->starts_fail && test_random_below(500) == 0)))
 	{
 		give_back(p, i);
 		mg_monitor_enlist(p->m, i, -1);
@@ -119,10 +121,10 @@ step(plant *p)
 	else if (test_random_chance(10))
 		run_session(p);
 	else if (test_random_chance(10))
-		mg_pool_dispatch(p->m, p->size, 2, &p->wakes);
+		mg_pool_dispatch(p->m, p->size, 2, p->starts_fail, &p->wakes);
 	else if (i >= MG_MONITOR_POOL && mg_pool_is_starting(p->m, i) && test_random_chance(5))
 		assert_in_range(mg_pool_cancel(p->m, i), 0, p->size - 1);
-	else if (i >= MG_MONITOR_POOL && mg_pool_join(p->m, i, i) != 0)
+	else if (i >= MG_MONITOR_POOL && !p->starts_fail && mg_pool_join(p->m, i, i) != 0)
 	{
 		p->appliers[i].awake = true;
 		p->starts++;
@@ -132,30 +134,73 @@ step(plant *p)
 	deliver_wakes(p);
 }
 
-/* Returns the number of processes that were started. */
-static int
-run(int size, uint32_t databases)
+static plant
+make_plant(int size, uint32_t databases)
 {
 	plant		p = {.m = mg_alloc(sizeof(mg_monitor)),.size = size,.databases = databases};
-	int			waited = 0;
 
 	mg_monitor_init(p.m);
 	mg_monitor_enlist(p.m, MG_MONITOR_POOL - 1, MG_MONITOR_POOL - 1);
 	p.appliers[MG_MONITOR_POOL - 1].awake = true;
-	while (p.m->committed < ENTRIES)
-	{
-		mg_seqno	before = p.m->committed;
+	return p;
+}
 
-		step(&p);
-		waited = p.m->committed == before ? waited + 1 : 0;
+static void
+commit_all(plant *p)
+{
+	int			waited = 0;
+
+	while (p->m->committed < ENTRIES)
+	{
+		mg_seqno	before = p->m->committed;
+
+		step(p);
+		waited = p->m->committed == before ? waited + 1 : 0;
 		assert_in_range(waited, 0, PATIENCE);
 		if (waited == 0)
-			mg_monitor_check(p.m);
+			mg_monitor_check(p->m);
 	}
-	for (int i = MG_MONITOR_POOL + size; i < MG_MONITOR_AHEAD; i++)
-		assert_int_equal(p.m->workers[i].database, 0);
+	for (int i = MG_MONITOR_POOL + p->size; i < MG_MONITOR_AHEAD; i++)
+		assert_int_equal(p->m->workers[i].database, 0);
+}
+
+/* Returns the number of processes that were started. */
+static int
+run(int size, uint32_t databases)
+{
+	plant		p = make_plant(size, databases);
+
+	commit_all(&p);
 	mg_free(p.m);
 	return p.starts;
+}
+
+/* Gives each further database an idle applier that stays.  Database 1 gets the first place. */
+static void
+start_kept_appliers(plant *p)
+{
+	for (uint32_t database = 1; database < p->databases; database++)
+	{
+		int			i = MG_MONITOR_POOL + (int) database - 1;
+
+		mg_pool_assign(p->m, p->size, database);
+		assert_int_equal(mg_pool_join(p->m, i, i), database);
+		assert_true(p->m->workers[i].stays);
+		assert_false(mg_monitor_idle(p->m, i));
+	}
+}
+
+static void
+publish_for(plant *p, uint32_t database, int n)
+{
+	while (n-- > 0)
+	{
+		mg_order_entry e = {
+			.seqno = p->m->published + 1,.owner = -1,.kind = MG_ORDER_REMOTE,.database = database
+		};
+
+		assert_true(mg_monitor_publish(p->m, &e));
+	}
 }
 
 static void
@@ -179,12 +224,87 @@ appliers_stay_while_there_is_room(void **state)
 	assert_int_equal(run(MG_POOL_SIZE, 1), 0);
 }
 
+static void
+running_appliers_suffice_while_starts_fail(void **state)
+{
+	plant		p = make_plant(MG_POOL_SIZE, 4);
+
+	(void) state;
+	start_kept_appliers(&p);
+	p.m->workers[MG_MONITOR_AHEAD - 1].database = 1;	/* a second applier never appears */
+	p.starts_fail = true;
+	commit_all(&p);
+	mg_free(p.m);
+}
+
+static void
+one_applier_of_each_kept_database_stays(void **state)
+{
+	plant		p = make_plant(3, 3);
+	mg_monitor_worker *pool = &p.m->workers[MG_MONITOR_POOL];
+	const uint32_t kept[] = {2, 7};
+
+	(void) state;
+	start_kept_appliers(&p);
+	mg_pool_assign(p.m, p.size, 2);
+	assert_int_equal(pool[2].database, 0);
+	pool[2].database = 2;
+	mg_pool_assign(p.m, p.size, 7);
+	assert_int_equal(pool[3].database, 0);
+	mg_pool_keep(p.m, kept, 2);
+	assert_true(!pool[0].stays && pool[1].stays && !pool[2].stays);
+	mg_free(p.m);
+}
+
+static void
+only_a_long_idle_applier_yields_to_a_backlog(void **state)
+{
+	(void) state;
+	for (int is_long = 0; is_long <= 1; is_long++)
+	{
+		plant		p = make_plant(2, 3);
+
+		start_kept_appliers(&p);
+		mg_monitor_reset(p.m, is_long ? MG_MONITOR_ENTRIES : 0);
+		publish_for(&p, 1, 2 * MG_UNCLAIMED_PER_WORKER);
+		mg_pool_dispatch(p.m, p.size, 2, false, &p.wakes);
+		mg_pool_dispatch(p.m, p.size, 2, false, &p.wakes);
+		assert_int_equal(p.m->workers[MG_MONITOR_POOL + 1].retires, is_long);
+		mg_free(p.m);
+	}
+}
+
+static void
+an_entry_without_a_running_applier_is_unserved(void **state)
+{
+	plant		p = make_plant(2, 2);
+
+	(void) state;
+	assert_int_equal(mg_pool_unserved(p.m), 0);
+	publish_for(&p, 1, 1);
+	mg_pool_dispatch(p.m, p.size, 2, true, &p.wakes);
+	assert_int_equal(mg_pool_unserved(p.m), 1);
+	assert_int_equal(mg_pool_join(p.m, MG_MONITOR_POOL, MG_MONITOR_POOL), 1);
+	assert_int_equal(mg_pool_unserved(p.m), 0);
+
+	mg_monitor_reset(p.m, 1);
+	publish_for(&p, 0, 1);
+	assert_int_equal(mg_pool_unserved(p.m), 0);
+	mg_monitor_enlist(p.m, MG_MONITOR_POOL - 1, -1);
+	assert_int_equal(mg_pool_unserved(p.m), 2);
+	mg_free(p.m);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(any_pool_serves_many_databases),
 		cmocka_unit_test(appliers_stay_while_there_is_room),
+		cmocka_unit_test(running_appliers_suffice_while_starts_fail),
+		cmocka_unit_test(one_applier_of_each_kept_database_stays),
+		cmocka_unit_test(only_a_long_idle_applier_yields_to_a_backlog),
+		cmocka_unit_test(an_entry_without_a_running_applier_is_unserved),
 	};
 
 	test_seed("test_pool");

@@ -11,6 +11,7 @@
 #include "pg/node/donor.h"
 #include "pg/node/drain.h"
 #include "pg/node/order.h"
+#include "pg/util/work_pool.h"
 
 const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 
@@ -506,6 +507,16 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.clears = "when that transaction commits",
 		.remedy = "Wait, and use other nodes meanwhile. If it recurs, see the server log, and "
 			"check mgrepl.preapply_min_duration.",
+	},
+	[MG_COND_OUT_OF_PROCESSES] = {
+		.code = "out_of_processes",
+		.forbids = MG_SERVE_WORK,
+		.keeps_sessions = true,
+		.finding = "it cannot start background workers",
+		.consequence = "the node stops applying at the first change to a database that has no "
+			"running applier",
+		.clears = "when a worker starts",
+		.remedy = MG_WORK_NO_PROCESS_HINT,
 	},
 
 	/* ---- what a node observes about other nodes ---- */

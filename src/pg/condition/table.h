@@ -87,6 +87,7 @@ typedef enum MgCondition
 	MG_COND_APPLY_STALLED,
 	MG_COND_COMMITS_BLOCKED,
 	MG_COND_LONG_APPLY,
+	MG_COND_OUT_OF_PROCESSES,
 
 	/* What a node observes about other nodes */
 	MG_COND_SILENT,

@@ -255,11 +255,16 @@ mgrepl_database_listed_number(Oid database)
 	return mirror != NULL ? find_in_mirror(0, database).number : 0;
 }
 
+int
+mgrepl_database_spare_worker_slots(void)
+{
+	return Max(max_worker_processes - mgrepl_appliers - SLOTS_KEPT, 0);
+}
+
 void
 mgrepl_database_keep_worker_slots(void)
 {
-	int			most = Max(PARALLEL_WORKERS_MIN,
-						   max_worker_processes - mgrepl_appliers - SLOTS_KEPT);
+	int			most = Max(PARALLEL_WORKERS_MIN, mgrepl_database_spare_worker_slots());
 
 	if (max_parallel_workers > most && mirror != NULL && *(volatile int *) &mirror->n > 0)
 		max_parallel_workers = most;

@@ -52,6 +52,9 @@ extern Oid	mgrepl_database_oid_of(uint32 number);
 extern bool mgrepl_database_is_listed(Oid database);
 extern uint32 mgrepl_database_listed_number(Oid database);	/* 0 if it is not listed */
 
+/* The worker slots that remain beside the permanent workers and a reserve for urgent work */
+extern int	mgrepl_database_spare_worker_slots(void);
+
 /*
  * Call this before a statement can start parallel workers.  Any role may raise
  * max_parallel_workers, and could leave no worker slot for the applier of a further database.

@@ -108,17 +108,40 @@ mgrepl_order_pool_has_work(void)
 }
 
 uint64
-mgrepl_order_pool_dispatch(int size, int per_database)
+mgrepl_order_pool_dispatch(int size, int per_database, bool starts_fail)
 {
 	mg_wakes	wakes = {0};
 	mg_monitor *m = lock_ring();
 	uint64		starting = 0;
 
-	mg_pool_dispatch(m, size, per_database, &wakes);
+	mg_pool_dispatch(m, size, per_database, starts_fail, &wakes);
 	for (int i = 0; i < MG_POOL_SIZE; i++)
 		starting |= (uint64) mg_pool_is_starting(m, MG_MONITOR_POOL + i) << i;
 	unlock_ring(&wakes);
 	return starting;
+}
+
+void
+mgrepl_order_pool_keep(const uint32 *databases, int n)
+{
+	mg_pool_keep(lock_ring(), databases, n);
+	unlock_ring(NULL);
+}
+
+void
+mgrepl_order_pool_assign(int size, uint32 database)
+{
+	mg_pool_assign(lock_ring(), size, database);
+	unlock_ring(NULL);
+}
+
+uint64
+mgrepl_order_pool_unserved(void)
+{
+	uint64		seqno = mg_pool_unserved(lock_ring());
+
+	unlock_ring(NULL);
+	return seqno;
 }
 
 int
@@ -145,6 +168,15 @@ bool
 mgrepl_order_pool_retires(int applier)
 {
 	return *(volatile bool *) &mgrepl_shared->monitor.ring.workers[applier].retires;
+}
+
+bool
+mgrepl_order_pool_stays(int applier)
+{
+	bool		stays = lock_ring()->workers[applier].stays;
+
+	unlock_ring(NULL);
+	return stays;
 }
 
 int

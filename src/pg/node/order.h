@@ -21,10 +21,14 @@ extern void mgrepl_order_enlist(int applier, int procno, int pid);
  * MG_MONITOR_POOL on.
  */
 extern bool mgrepl_order_pool_has_work(void);
-extern uint64 mgrepl_order_pool_dispatch(int size, int per_database);
+extern uint64 mgrepl_order_pool_dispatch(int size, int per_database, bool starts_fail);
+extern void mgrepl_order_pool_keep(const uint32 *databases, int n);
+extern void mgrepl_order_pool_assign(int size, uint32 database);
+extern uint64 mgrepl_order_pool_unserved(void);
 extern int	mgrepl_order_pool_cancel(int applier);
 extern uint32 mgrepl_order_pool_join(int applier, int procno, int pid);
 extern bool mgrepl_order_pool_retires(int applier);
+extern bool mgrepl_order_pool_stays(int applier);
 
 /* The applier that this process is, or -1; a proc number alone may have passed on to another process. */
 extern int	mgrepl_order_find_applier(int procno, int pid);

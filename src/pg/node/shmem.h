@@ -460,7 +460,7 @@ typedef struct MgShared
 	pg_atomic_uint64 state_holds_until; /* node_state, by mg_clock_monotonic_us(); 0: for good [atomic] */
 	pg_atomic_uint64 apply_hindered;	/* seqno that it will apply when what hinders it has passed; 0: none [atomic] */
 	TimestampTz cannot_connect_since;	/* to the database of that seqno; 0: that is not the hindrance [owner: that applier] */
-	char		apply_trouble[MG_REASON_BYTES_MAX];	/* of either [owner: that applier, before them] */
+	char		apply_trouble[MG_REASON_BYTES_MAX];	/* of either [owner: that applier, or the provider if none runs; before them] */
 	pg_atomic_uint32 apply_worked;	/* 1: any applier was found at work since the resolver has looked (pg/conflict/standstill.h) [atomic] */
 	pg_atomic_uint32 apply_samples; /* how often that was so [atomic] */
 	pg_atomic_uint64 space_limit[2];	/* MgSpace.limit of a majority [atomic, written by the provider] */

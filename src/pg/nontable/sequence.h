@@ -294,6 +294,10 @@ extern bool mgrepl_sequence_publish(Oid relid);
 
 /* For further databases.  An idle sequencer exits, at once if another database needs its place. */
 #define MG_SEQUENCERS_MAX	16
+#define MG_SEQUENCER_IDLE_MS	10000L
+
+/* Starts the sequencer of a further database if there is room, or lets its idle time begin again. */
+extern void mgrepl_sequence_keep_sequencer(uint32 database);
 
 /* The sequencer of the current database begins (with its proc number) or ends (-1). */
 extern void mgrepl_sequence_serve_from(int procno);

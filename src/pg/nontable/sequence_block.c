@@ -51,6 +51,7 @@
 #include "utils/timestamp.h"
 
 #include "core/buf.h"
+#include "pg/condition/store.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/node/error.h"
 #include "pg/node/final_error.h"
@@ -212,6 +213,12 @@ static void
 call_further_sequencer(void)
 {
 	(void) mgrepl_work_start((MgWork) {.kind = &sequencers,.key = mgrepl_database_number()}, NULL);
+}
+
+void
+mgrepl_sequence_keep_sequencer(uint32 database)
+{
+	mgrepl_work_start_if_room((MgWork) {.kind = &sequencers,.key = database});
 }
 
 static void
@@ -631,18 +638,26 @@ check_patience(TimestampTz start)
 {
 	TimestampTz now = GetCurrentTimestamp();
 	int			timeout = pg_atomic_read_u32(&mgrepl_shared->reservations.n) > 0 ? LockTimeout : mgrepl_reservation_lock_timeout();
+	MgFinding	shortage;
 
 	if (timeout > 0 && TimestampDifferenceExceeds(start, now, timeout))
 		ereport(ERROR,
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 				 errmsg("canceling statement due to lock timeout"),
 				 errdetail("The cluster has not yet allocated more values of the sequence to this node.")));
-	if (mgrepl_ddl_wait_timeout_ms > 0 && TimestampDifferenceExceeds(start, now, mgrepl_ddl_wait_timeout_ms))
+	if (mgrepl_ddl_wait_timeout_ms == 0 || !TimestampDifferenceExceeds(start, now, mgrepl_ddl_wait_timeout_ms))
+		return;
+	if (*(volatile int *) &mgrepl_sequences->sequencer < 0 &&
+		mgrepl_condition_find(MG_COND_OUT_OF_PROCESSES, InvalidOid, &shortage))
 		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("could not serialize access: another node is changing the definition of the sequence or its table"),
-				 errhint("Retry the transaction. mgrepl.ddl_wait_timeout limits this wait."),
-				 mgrepl_errfinal()));
+				(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
+				 errmsg("could not start the process that allocates sequence values: %s", shortage.detail),
+				 errhint("%s", shortage.remedy)));
+	ereport(ERROR,
+			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			 errmsg("could not serialize access: another node is changing the definition of the sequence or its table"),
+			 errhint("Retry the transaction. mgrepl.ddl_wait_timeout limits this wait."),
+			 mgrepl_errfinal()));
 }
 
 static void

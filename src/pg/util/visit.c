@@ -36,7 +36,7 @@ struct MgVisit
 	MemoryContext context;		/* the caller's end lives as long as the segment */
 	dsm_segment *segment;
 	Shared	   *shared;
-	BackgroundWorkerHandle *worker;
+	MgWorkRequest worker;
 	shm_mq_handle *in;
 	shm_mq_handle *out;
 	bool		has_dropped;	/* a message */
@@ -52,8 +52,8 @@ attach_queues(MgVisit *visit, shm_mq *in, shm_mq *out)
 {
 	shm_mq_set_receiver(in, MyProc);
 	shm_mq_set_sender(out, MyProc);
-	visit->in = shm_mq_attach(in, visit->segment, visit->worker);
-	visit->out = shm_mq_attach(out, visit->segment, visit->worker);
+	visit->in = shm_mq_attach(in, visit->segment, visit->worker.handle);
+	visit->out = shm_mq_attach(out, visit->segment, visit->worker.handle);
 }
 
 /* Waits for the latch once.  Returns false if the time is over. */
@@ -97,7 +97,7 @@ mgrepl_visit_has_exited(const MgVisit *visit)
 {
 	pid_t		pid;
 
-	return GetBackgroundWorkerPid(visit->worker, &pid) == BGWH_STOPPED;
+	return GetBackgroundWorkerPid(visit->worker.handle, &pid) == BGWH_STOPPED;
 }
 
 static void
@@ -105,8 +105,8 @@ forget_at_detach(dsm_segment *segment, Datum arg)
 {
 	MgVisit    *visit = (MgVisit *) DatumGetPointer(arg);
 
-	if (visit->worker != NULL && !mgrepl_visit_has_exited(visit))
-		TerminateBackgroundWorker(visit->worker);
+	if (visit->worker.handle != NULL && !mgrepl_visit_has_exited(visit))
+		TerminateBackgroundWorker(visit->worker.handle);
 	MemoryContextDelete(visit->context);
 }
 
@@ -146,12 +146,12 @@ mgrepl_visit_begin_as(MgWorkKind *kind, Oid database, const char *function, cons
 	if (mgrepl_work_start(work, &visit->worker) == MG_WORK_STARTED)
 		attach_queues(visit, in, out);
 	MemoryContextSwitchTo(outer);
-	if (visit->worker == NULL)
+	if (visit->worker.handle == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 				 errmsg("could not start a background worker for database \"%s\"",
 						name_of(database)),
-				 errhint("Increase max_worker_processes.")));
+				 errhint(MG_WORK_NO_SLOT_HINT)));
 	return visit;
 }
 
@@ -178,7 +178,14 @@ mgrepl_visit_end(MgVisit *visit, long timeout_ms)
 	shm_mq_detach(visit->out);
 	while (!mgrepl_visit_has_exited(visit) && sleep_within(start_us, timeout_ms))
 		;
-	if (!shared->is_done)
+	if (mgrepl_work_start_has_failed(&visit->worker))
+	{
+		error = palloc0(sizeof(ErrorData));
+		error->sqlerrcode = ERRCODE_INSUFFICIENT_RESOURCES;
+		error->message = pstrdup("could not start a background worker");
+		error->hint = pstrdup(MG_WORK_NO_PROCESS_HINT);
+	}
+	else if (!shared->is_done)
 	{
 		bool		is_known = mgrepl_visit_has_exited(visit) && shared->sqlerrcode != 0;
 

@@ -44,7 +44,8 @@ extern bool mgrepl_visit_has_exited(const MgVisit *visit);
 /*
  * Stops the exchange of messages, waits for the worker to exit, and frees the visit.  Returns NULL
  * if the function has returned, and otherwise its error.  That is 57P01 if the worker could not
- * connect, could not send a message, was terminated, or is terminated now after the timeout.
+ * connect, could not send a message, was terminated, or is terminated now after the timeout.  It is
+ * 53000 if the postmaster could not start the worker.
  */
 extern ErrorData *mgrepl_visit_end(MgVisit *visit, long timeout_ms);
 

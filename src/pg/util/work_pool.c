@@ -3,6 +3,9 @@
  *
  * A request reserves a place in shared memory, which the worker occupies until it exits.  If no
  * process appears in time, the next request starts another, and the later of the two exits.
+ *
+ * PostgreSQL reports a worker that it could not start like one that has exited.  The two are told
+ * apart by a count that each worker increments first of all.
  */
 #include "postgres.h"
 
@@ -13,6 +16,7 @@
 #include "storage/latch.h"
 #include "storage/shmem.h"
 #include "storage/spin.h"
+#include "utils/memutils.h"
 
 #include "pg/util/clock.h"
 #include "pg/util/work_pool.h"
@@ -20,6 +24,7 @@
 #define TYPE_PREFIX		"mgrepl "
 #define START_AGAIN_US	INT64CONST(1000000)
 #define LOG_AGAIN_US	INT64CONST(60000000)
+#define LACKS_SLOTS_US	INT64CONST(60000000)
 
 StaticAssertDecl(sizeof(MgWork) <= BGW_EXTRALEN, "a request fits into a worker's entry");
 
@@ -37,6 +42,9 @@ typedef struct Pool
 {
 	slock_t		mutex;
 	Place		places[MG_WORK_PLACES]; /* [lock: mutex] */
+	uint64		arrivals;		/* processes that have appeared [lock: mutex] */
+	int64		unanswered_us;	/* the first request after the last of them, or 0 [lock: mutex] */
+	int64		no_slot_until_us;	/* [lock: mutex] */
 } Pool;
 
 static Pool *pool = NULL;
@@ -118,9 +126,9 @@ reserve(const MgWork *work)
 	return result;
 }
 
-/* Releases the reservation of a refused request, and asks the workers of its kind for room. */
+/* Releases the reservation of a refused request, and may ask the workers of its kind for room. */
 static MgWorkResult
-refuse(const MgWork *work)
+refuse(const MgWork *work, bool needs_room)
 {
 	for (Place *p = pool->places; p < pool->places + MG_WORK_PLACES; p++)
 	{
@@ -129,7 +137,7 @@ refuse(const MgWork *work)
 		SpinLockAcquire(&pool->mutex);
 		if (p->kind == work->kind && p->key == work->key && p->pid == 0)
 			*p = (Place) {0};
-		else if (p->kind == work->kind && !p->is_wanted)
+		else if (needs_room && p->kind == work->kind && !p->is_wanted)
 		{
 			p->is_wanted = true;
 			latch = p->latch;
@@ -141,8 +149,28 @@ refuse(const MgWork *work)
 	return MG_WORK_REFUSED;
 }
 
-MgWorkResult
-mgrepl_work_start(MgWork work, BackgroundWorkerHandle **handle)
+/* Returns false if max_worker_processes is reached. */
+static bool
+register_worker(BackgroundWorker *worker, MgWorkRequest *request)
+{
+	int64		now_us = mgrepl_now_us();
+
+	SpinLockAcquire(&pool->mutex);
+	if (pool->unanswered_us == 0)
+		pool->unanswered_us = now_us;
+	if (request != NULL)
+		request->arrivals = pool->arrivals;
+	SpinLockRelease(&pool->mutex);
+	if (RegisterDynamicBackgroundWorker(worker, request != NULL ? &request->handle : NULL))
+		return true;
+	SpinLockAcquire(&pool->mutex);
+	pool->no_slot_until_us = now_us + LACKS_SLOTS_US;
+	SpinLockRelease(&pool->mutex);
+	return false;
+}
+
+static MgWorkResult
+start(MgWork work, MgWorkRequest *request, bool needs_room)
 {
 	MgWorkKind *kind = work.kind;
 	MgWorkResult result;
@@ -159,20 +187,102 @@ mgrepl_work_start(MgWork work, BackgroundWorkerHandle **handle)
 		elog(ERROR, "mgrepl must be loaded via shared_preload_libraries");
 	result = kind->limit > 0 ? reserve(&work) : MG_WORK_STARTED;
 	if (result != MG_WORK_STARTED)
-		return result == MG_WORK_REFUSED ? refuse(&work) : result;
+		return result == MG_WORK_REFUSED ? refuse(&work, needs_room) : result;
 	strlcpy(worker.bgw_name, kind->type, sizeof(worker.bgw_name));
 	strlcpy(worker.bgw_type, kind->type, sizeof(worker.bgw_type));
 	memcpy(worker.bgw_extra, &work, sizeof(work));
-	if (RegisterDynamicBackgroundWorker(&worker, handle))
+	if (register_worker(&worker, request))
 		return MG_WORK_STARTED;
 	if (kind->what != NULL && mgrepl_now_us() >= kind->quiet_until_us)
 	{
 		kind->quiet_until_us = mgrepl_now_us() + LOG_AGAIN_US;
 		ereport(LOG,
 				(errmsg("mgrepl: could not start %s", kind->what),
-				 errhint("Increase max_worker_processes.")));
+				 errhint(MG_WORK_NO_SLOT_HINT)));
 	}
-	return refuse(&work);
+	return refuse(&work, needs_room);
+}
+
+MgWorkResult
+mgrepl_work_start(MgWork work, MgWorkRequest *request)
+{
+	return start(work, request, true);
+}
+
+void
+mgrepl_work_start_if_room(MgWork work)
+{
+	(void) start(work, NULL, false);
+}
+
+bool
+mgrepl_work_start_has_failed(const MgWorkRequest *request)
+{
+	pid_t		pid;
+	bool		has_failed;
+
+	if (GetBackgroundWorkerPid(request->handle, &pid) != BGWH_STOPPED)
+		return false;
+	SpinLockAcquire(&pool->mutex);
+	has_failed = pool->arrivals == request->arrivals;
+	SpinLockRelease(&pool->mutex);
+	return has_failed;
+}
+
+static void
+forget(MgWorkRequest *request)
+{
+	if (request->handle != NULL)
+		pfree(request->handle);
+	request->handle = NULL;
+}
+
+MgWorkResult
+mgrepl_work_start_watched(MgWork work, MgWorkRequest *request)
+{
+	MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
+	MgWorkResult result;
+
+	forget(request);
+	result = mgrepl_work_start(work, request);
+	MemoryContextSwitchTo(caller);
+	return result;
+}
+
+bool
+mgrepl_work_take_failure(MgWorkRequest *request)
+{
+	pid_t		pid;
+	bool		has_failed;
+
+	if (request->handle == NULL ||
+		GetBackgroundWorkerPid(request->handle, &pid) == BGWH_NOT_YET_STARTED)
+		return false;
+	has_failed = mgrepl_work_start_has_failed(request);
+	forget(request);
+	return has_failed;
+}
+
+int64
+mgrepl_work_unanswered_since_us(void)
+{
+	int64		since_us;
+
+	SpinLockAcquire(&pool->mutex);
+	since_us = pool->unanswered_us;
+	SpinLockRelease(&pool->mutex);
+	return since_us;
+}
+
+bool
+mgrepl_work_lacks_slots(void)
+{
+	int64		until_us;
+
+	SpinLockAcquire(&pool->mutex);
+	until_us = pool->no_slot_until_us;
+	SpinLockRelease(&pool->mutex);
+	return mgrepl_now_us() < until_us;
 }
 
 void
@@ -245,6 +355,8 @@ mgrepl_work_join(MgWork *work)
 	memcpy(work, MyBgworkerEntry->bgw_extra, sizeof(*work));
 	before_shmem_exit(leave_at_exit, 0);
 	SpinLockAcquire(&pool->mutex);
+	pool->arrivals++;
+	pool->unanswered_us = 0;
 	place = find(work->kind, work->key);
 	if (place != NULL && place->pid == 0)
 	{

@@ -268,23 +268,25 @@ database_moved_by(Node *parsetree)
 void
 mgrepl_database_vacate_here(Node *parsetree)
 {
-	bool		is_local_copy = IsA(parsetree, CreatedbStmt) && !mgrepl_replicate;
-	Oid			database;
+	bool		is_forced = IsA(parsetree, DropdbStmt) &&
+		mgrepl_database_is_forced((DropdbStmt *) parsetree);
+	Oid			database = database_moved_by(parsetree);
 	TimestampTz start;
 
-	database = is_local_copy ? mgrepl_database_used_by(parsetree) : database_moved_by(parsetree);
+	if (!OidIsValid(database) && !mgrepl_replicate)
+		database = mgrepl_database_used_by(parsetree);
 	if (!OidIsValid(database))
 		return;
 	start = GetCurrentTimestamp();
 
 	/* The workers stay while clients do, so that a statement that fails does not disturb them. */
-	while (signal_occupants(database, CLIENTS, 0) > 0)
+	while (!is_forced && signal_occupants(database, CLIENTS, 0) > 0)
 	{
 		if (is_out_of_patience(start))
 			refuse_in_use(parsetree, database, mgrepl_node_name);
 		mgrepl_sleep(ASK_AGAIN_MS, MG_WAIT_SESSION);
 	}
-	evict(database, is_local_copy ? ShareLock : AccessExclusiveLock, WORKERS);
+	evict(database, IsA(parsetree, CreatedbStmt) ? ShareLock : AccessExclusiveLock, WORKERS);
 }
 
 bool

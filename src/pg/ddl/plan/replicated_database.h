@@ -38,8 +38,9 @@ extern void mgrepl_database_vacate(Node *parsetree);
 
 /*
  * For the statements that need a replicated database to themselves on this node alone: ALTER
- * DATABASE ... SET TABLESPACE, and a copy with mgrepl.replicate off.  Locks the database, and ends
- * mgrepl's workers in it.  ERROR 55006 if clients stay connected.  Other statements are ignored.
+ * DATABASE ... SET TABLESPACE, and a copy, rename or drop with mgrepl.replicate off.  Locks the
+ * database, and ends mgrepl's workers in it.  ERROR 55006 if clients stay connected, except with
+ * FORCE.  Other statements are ignored.
  */
 extern void mgrepl_database_vacate_here(Node *parsetree);
 
