@@ -221,6 +221,16 @@ mgrepl_sequence_keep_sequencer(uint32 database)
 	mgrepl_work_start_if_room((MgWork) {.kind = &sequencers,.key = database});
 }
 
+/* Does the current database have a sequencer process? */
+static bool
+has_sequencer(void)
+{
+	uint32		database = mgrepl_database_number();
+
+	return database == 0 ? *(volatile int *) &mgrepl_sequences->sequencer >= 0 :
+		mgrepl_work_has_process(&sequencers, database);
+}
+
 static void
 call_sequencer(const MgSequenceSet *set, const MgSequence *s)
 {
@@ -647,8 +657,7 @@ check_patience(TimestampTz start)
 				 errdetail("The cluster has not yet allocated more values of the sequence to this node.")));
 	if (mgrepl_ddl_wait_timeout_ms == 0 || !TimestampDifferenceExceeds(start, now, mgrepl_ddl_wait_timeout_ms))
 		return;
-	if (*(volatile int *) &mgrepl_sequences->sequencer < 0 &&
-		mgrepl_condition_find(MG_COND_OUT_OF_PROCESSES, InvalidOid, &shortage))
+	if (!has_sequencer() && mgrepl_condition_find(MG_COND_OUT_OF_PROCESSES, InvalidOid, &shortage))
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
 				 errmsg("could not start the process that allocates sequence values: %s", shortage.detail),

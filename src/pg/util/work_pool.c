@@ -315,6 +315,19 @@ mgrepl_work_is_running(const MgWorkKind *kind)
 }
 
 bool
+mgrepl_work_has_process(const MgWorkKind *kind, uint64 key)
+{
+	const Place *place;
+	bool		has_process;
+
+	SpinLockAcquire(&pool->mutex);
+	place = find(kind, key);
+	has_process = place != NULL && place->pid != 0;
+	SpinLockRelease(&pool->mutex);
+	return has_process;
+}
+
+bool
 mgrepl_is_own_worker(int pid)
 {
 	const char *type = GetBackgroundWorkerTypeByPid(pid);

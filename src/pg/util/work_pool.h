@@ -82,9 +82,10 @@ extern int64 mgrepl_work_unanswered_since_us(void);
 /* Has a request met max_worker_processes within the last minute? */
 extern bool mgrepl_work_lacks_slots(void);
 
-/* These two need a kind with a limit. */
+/* These three need a kind with a limit.  A worker that is still starting has no process. */
 extern void mgrepl_work_stop(const MgWorkKind *kind, uint64 key);
 extern bool mgrepl_work_is_running(const MgWorkKind *kind);
+extern bool mgrepl_work_has_process(const MgWorkKind *kind, uint64 key);
 
 /* Is this one of mgrepl's workers, permanent or not? */
 extern bool mgrepl_is_own_worker(int pid);

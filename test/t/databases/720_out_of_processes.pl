@@ -88,6 +88,28 @@ for my $name (sort keys %causes)
 	$c->wait_synced(2);
 	is(outcome($session->run("$insert; SELECT count(*) FROM t")), 152, "$name: the node recovers");
 }
+
+# ---- a session whose database has no sequencer is told the cause ----
+{
+	my $observer = $c->session(2);
+
+	must($observer, 'SELECT');
+	must($session, q{CREATE SEQUENCE unused; SET mgrepl.ddl_wait_timeout = '200ms'});
+	$c->settle;
+
+	my $undo = MgProcesses::fail_forks($postmaster);
+
+	must($observer, workers_of('postgres', 'pg_terminate_backend(pid, 60000)')
+		  . q{ AND backend_type = 'mgrepl sequencer'});
+	$c->wait_sql(1, $listed, 1);
+	like($session->run(q{SELECT nextval('unused')})->{err},
+		qr/could not start the process that allocates sequence values.*\n.*TasksMax/,
+		'a missing sequencer is not reported as a conflict');
+	$undo->();
+	$c->wait_sql(1, $listed, 0);
+	MgCluster::wait_for('/health to pass', sub { MgHttp::get(2, '/health')->{success} });
+	$observer->quit;
+}
 $session->quit;
 
 # ---- the workers of former sessions are in nobody's way ----
@@ -156,6 +178,28 @@ SKIP:
 	$node->stop;
 	$node->start;
 	$c->wait_synced(2);
+}
+
+# ---- idle workers make room if more databases have sessions than the limits allow ----
+if ($ENV{MGREPL_LONG})
+{
+	my @databases = map { "many$_" } 1 .. 36;
+	my $kept = q{SELECT count(DISTINCT datname) FILTER (WHERE backend_type = 'mgrepl applier'),
+		count(*) FILTER (WHERE backend_type = 'mgrepl sequencer')
+		FROM pg_stat_activity WHERE datname <> 'main'};
+
+	$c->sql(1, "CREATE DATABASE $_ TEMPLATE used STRATEGY file_copy") for @databases;
+	$c->settle;
+
+	my @sessions = map { $c->in($_)->session(2) } @databases;
+
+	must($_, 'SELECT') for @sessions;
+	ok($c->main->wait_sql(2, $kept, '32|16'), 'workers are kept up to the limits');
+	$c->sql(1, join "\n", map { "\\c $_\n$insert;" } @databases);
+	$c->settle;
+	is_deeply([ map { outcome($_->run("$insert; SELECT count(*) FROM t")) } @sessions ],
+		[ (2) x @databases ], 'each database gets an applier and a sequencer when it has work');
+	$_->quit for @sessions;
 }
 
 done_testing();
