@@ -159,6 +159,7 @@ mgrepl_run_begin(MgRun *run, Oid role, int flags)
 	if (run->has_switched)
 		SetUserIdAndSecContext(role, run->sec_context |
 							   ((flags & MG_RUN_DEFINER) ? SECURITY_LOCAL_USERID_CHANGE : 0) |
+							   ((flags & MG_RUN_NO_FORCED_RLS) ? SECURITY_NOFORCE_RLS : 0) |
 							   ((flags & MG_RUN_RESTRICTED) ? SECURITY_RESTRICTED_OPERATION : 0));
 }
 

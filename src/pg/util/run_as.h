@@ -37,6 +37,9 @@
 /* Text is not converted to the client's encoding.  The client is not notified. */
 #define MG_RUN_SERVER_ENCODING	0x10
 
+/* FORCE ROW LEVEL SECURITY does not apply to the role's own tables. */
+#define MG_RUN_NO_FORCED_RLS	0x20
+
 #define MG_RUN_VARIABLES_MAX	3
 
 /* The state to restore.  Its fields are private to run_as.c. */
