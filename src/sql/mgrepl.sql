@@ -358,66 +358,17 @@ COMMENT ON FUNCTION mgrepl.mark(text) IS
 
 -- Comparing nodes -----------------------------------------------------------
 
--- Whoever reads a table has PostgreSQL look at its indexes, and so at the bodies of SQL functions
--- in them, which may name others without a schema: ll_to_earth() of earthdistance does, and so do
--- the usual wrappers of unaccent().  They find them in their own schema, in public and in those of
--- extensions.  The path is the same on all nodes, since names in values are written as it allows.
--- What runs under it is made before, and says which functions and operators it means.
+-- See mgrepl_owner_path() in src/pg/util/as_owner.h.
 CREATE FUNCTION mgrepl.path_of(relation regclass) RETURNS text
-LANGUAGE sql STABLE PARALLEL SAFE
-SET search_path = pg_catalog, pg_temp
-SET standard_conforming_strings = on
-AS $$
-    WITH own AS (
-        SELECT DISTINCT p.pronamespace AS schema
-        FROM pg_index i
-        JOIN pg_depend d ON d.classid = 'pg_class'::regclass AND d.objid = i.indexrelid AND d.refclassid = 'pg_proc'::regclass
-        JOIN pg_proc p ON p.oid = d.refobjid
-        WHERE i.indrelid = relation)
-    SELECT concat_ws(', ', 'pg_catalog', string_agg(quote_ident(n.nspname), ', ' ORDER BY n.oid IN (SELECT schema FROM own) DESC, n.nspname <> 'public', n.nspname), 'pg_temp')
-    FROM pg_namespace n
-    WHERE EXISTS (SELECT FROM own) AND n.nspname <> 'pg_catalog'
-      AND (n.nspname = 'public' OR n.oid IN (SELECT schema FROM own UNION ALL SELECT extnamespace FROM pg_extension WHERE extname <> 'mgrepl'))
-$$;
+LANGUAGE C STABLE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_path_of';
 COMMENT ON FUNCTION mgrepl.path_of(regclass) IS
 'internal: the search_path under which a table with its indexes can be read';
 
--- Independent of the rows' order; the settings that change how a value is
--- written as text are fixed, so that two nodes agree if their rows do.  The text
--- decides and not equality: 1.0 and 1.00 differ, and so do 'a' and 'A' in citext;
--- and names instead of OIDs stand for what is not the same number everywhere
--- (regclass and its like), which the binary form would show.  Also
--- outside the primary component: that is where one wants to compare.
+-- No REVOKE: it checks the caller's privileges itself.
 CREATE FUNCTION mgrepl.table_hash(relation regclass) RETURNS text
-LANGUAGE plpgsql STABLE STRICT PARALLEL UNSAFE
-SET search_path = pg_catalog, pg_temp
-SET standard_conforming_strings = on
-SET datestyle = 'ISO, YMD'
-SET intervalstyle = 'iso_8601'
-SET timezone = 'UTC'
-SET extra_float_digits = 1
-SET bytea_output = 'hex'
-SET lc_monetary = 'C'
-SET row_security = off
-SET mgrepl.dirty_reads = on
-AS $$
-DECLARE
-    result text;
-    query constant text := format(
-        'SELECT pg_catalog.concat(pg_catalog.count(*), '':'', '
-        'coalesce(pg_catalog.sum(pg_catalog.hashtextextended(ROW(mgrepl_t.*)::text COLLATE "C", 0)::numeric), 0)) '
-        'FROM %s %s AS mgrepl_t',
-        -- A table that inherits from it has a hash of its own; or none, if its rows are each node's own.
-        (SELECT CASE WHEN c.relkind <> 'p' THEN 'ONLY' END FROM pg_class c WHERE c.oid = relation), relation);
-BEGIN
-    IF relation::text = relation::oid::text THEN
-        RETURN 'dropped meanwhile';     -- it has no name any more
-    END IF;
-    PERFORM set_config('search_path', mgrepl.path_of(relation), true);
-    EXECUTE query INTO result;
-    RETURN result;
-END
-$$;
+LANGUAGE C STABLE STRICT PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_table_hash';
 COMMENT ON FUNCTION mgrepl.table_hash(regclass) IS
 'order-independent hash of a table''s rows, as "count:sum"; equal on nodes that hold the same rows; raises an error if row security would hide rows';
 
@@ -802,16 +753,22 @@ COMMENT ON FUNCTION mgrepl.own_database_hash(boolean) IS
 'internal: the rows of mgrepl.database_hash() for the current database';
 
 -- The other replicated databases have no extension, so a session that compares one of them creates
--- its own copies of these functions.  Only a superuser can create those for a repair.
+-- its own copies of these functions.  Only a superuser can create those for a repair.  Other roles
+-- cannot declare C functions, so the library recognizes a stub (src/pg/hooks/compare_functions.h).
 CREATE FUNCTION mgrepl.temporary_functions(for_repair boolean) RETURNS text
 LANGUAGE sql STABLE STRICT PARALLEL SAFE
 SET search_path = pg_catalog, pg_temp
 SET standard_conforming_strings = on
 SET quote_all_identifiers = off
 AS $$
-    SELECT string_agg(regexp_replace(pg_get_functiondef(p.oid), 'mgrepl\.(\w+\()', 'pg_temp.\1', 'g'), ';' ORDER BY f.place)
-    FROM unnest('{path_of,table_hash,acl_text,definitions,large_objects_hash,own_database_hash,check_source,check_rows,check_difference}'::name[]
-            || CASE WHEN for_repair THEN '{run_as_owner,repair_read,repair_remove,repair_add,repair_end}'::name[] END)
+    SELECT string_agg(CASE WHEN p.probin IS NULL OR p.proname = 'run_as_owner'
+        THEN regexp_replace(pg_get_functiondef(p.oid), 'mgrepl\.(\w+\()', 'pg_temp.\1', 'g')
+        ELSE format('CREATE OR REPLACE FUNCTION pg_temp.%I(%s) RETURNS %s LANGUAGE plpgsql %s SET search_path = pg_catalog, pg_temp AS %L',
+            p.proname, pg_get_function_arguments(p.oid), pg_get_function_result(p.oid),
+            CASE p.provolatile WHEN 's' THEN 'STABLE' END, 'BEGIN RAISE ''this function needs the library of mgrepl''; END')
+        END, ';' ORDER BY f.place)
+    FROM unnest('{table_hash,acl_text,definitions,large_objects_hash,own_database_hash,check_rows,check_difference}'::name[]
+            || CASE WHEN for_repair THEN '{path_of,run_as_owner,repair_read,repair_remove,repair_add,repair_end}'::name[] END)
         WITH ORDINALITY AS f (name, place)
     JOIN pg_proc p ON p.proname = f.name AND p.pronamespace = 'mgrepl'::regnamespace
     JOIN pg_depend d ON d.classid = 'pg_proc'::regclass AND d.objid = p.oid AND d.deptype = 'e'

@@ -116,7 +116,7 @@ mgrepl_hash_this_database(void)
 	create_functions(request);
 	PopActiveSnapshot();
 
-	/* The planner evaluates users' functions in index expressions. */
+	/* The caller's privileges decide what may be read. */
 	XactReadOnly = true;
 	MG_RUN_AS(request->role, MG_RUN_DEFINER | MG_RUN_RESTRICTED);
 	{

@@ -41,6 +41,7 @@
 #include "pg/groups/schema/export.h"
 #include "pg/groups/schema/keys.h"
 #include "pg/groups/schema/matview.h"
+#include "pg/hooks/compare_functions.h"
 #include "pg/hooks/hooks.h"
 #include "pg/hooks/index_switch.h"
 #include "pg/hooks/libraries.h"
@@ -74,12 +75,14 @@
 #include "pg/shortcut/backlog.h"
 #include "pg/shortcut/choose.h"
 #include "pg/sst/dump_expressions.h"
+#include "pg/sst/dump_owners.h"
 #include "pg/storage/gaps.h"
 #include "pg/storage/tablespaces.h"
 #include "pg/submit/login.h"
 #include "pg/submit/retry.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/submit/takeover.h"
+#include "pg/util/as_owner.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/log_redact.h"
@@ -157,9 +160,30 @@ on_post_parse_analyze(ParseState *pstate, Query *query, JumbleState *jstate)
 		prev_post_parse_analyze(pstate, query, jstate);
 }
 
+typedef struct PlannerCall
+{
+	Query	   *query;
+	const char *text;
+	int			options;
+	ParamListInfo params;
+	PlannedStmt *result;
+} PlannerCall;
+
+static void
+run_next_planner(void *arg)
+{
+	PlannerCall *call = arg;
+
+	call->result = mgrepl_groups_plan(prev_planner != NULL ? prev_planner : standard_planner,
+									  call->query, call->text, call->options, call->params);
+}
+
 static PlannedStmt *
 on_planner(Query *query, const char *text, int options, ParamListInfo params)
 {
+	Oid			dumped_table = mgrepl_dump_copied_table(query);
+	PlannerCall call = {.text = text,.options = options,.params = params};
+
 	query = mgrepl_sequence_before_plan(query);
 	mgrepl_index_switch_before_plan(query);
 	mgrepl_hide_before_plan(query);
@@ -170,8 +194,12 @@ on_planner(Query *query, const char *text, int options, ParamListInfo params)
 	mgrepl_barrier_before_query();
 	mgrepl_export_before_plan(query, text);
 
-	return mgrepl_groups_plan(prev_planner != NULL ? prev_planner : standard_planner,
-							  query, text, options, params);
+	call.query = query;
+	if (OidIsValid(dumped_table))
+		mgrepl_as_owner(dumped_table, run_next_planner, &call);
+	else
+		run_next_planner(&call);
+	return call.result;
 }
 
 static void
@@ -345,6 +373,8 @@ run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	mgrepl_lock_fence_check();
 	mgrepl_reads_check_table_locks(pstmt);
 	mgrepl_transfer_role_check_utility(pstmt->utilityStmt);
+	if (mgrepl_dump_run_utility(pstmt->utilityStmt, text, context, qc))
+		return;
 	if (context == PROCESS_UTILITY_TOPLEVEL)
 		pstmt = mgrepl_dump_before_utility(pstmt, text, &loans);
 	if (context != PROCESS_UTILITY_SUBCOMMAND)
@@ -453,6 +483,7 @@ on_object_access(ObjectAccessType access, Oid class, Oid object, int subid, void
 {
 	mgrepl_table_locks_start_session(); /* in a background worker, at its first name lookup */
 	mgrepl_transfer_role_check_access(access, object);
+	mgrepl_dump_check_access(access, object);
 	if (access == OAT_NAMESPACE_SEARCH)
 		mgrepl_guard_schema(object, arg);
 	if (access == OAT_POST_CREATE)
@@ -475,6 +506,7 @@ on_needs_fmgr(Oid function)
 	return mgrepl_ddl_stays_a_call(function) ||
 		mgrepl_ddl_constants_needs_fmgr(function) ||
 		mgrepl_builtins_is_replaced(function) ||
+		mgrepl_dump_needs_fmgr(function) ||
 		(prev_needs_fmgr != NULL && prev_needs_fmgr(function));
 }
 
@@ -482,6 +514,8 @@ static void
 on_fmgr(FmgrHookEventType event, FmgrInfo *function, Datum *arg)
 {
 	mgrepl_ddl_constants_around_function(event, function);
+	mgrepl_compare_functions_redirect(event, function);
+	mgrepl_dump_around_function(event, function);
 	if (prev_fmgr != NULL)
 		prev_fmgr(event, function, arg);
 }

@@ -299,8 +299,8 @@ materialized_view_as_written(const PlannedStmt *pstmt, const char *text)
 }
 
 /* mgrepl-sst-dump has mgrepl.replicate off.  Sessions that have it on cannot write meanwhile. */
-static bool
-session_loads_dump(void)
+bool
+mgrepl_dump_is_loading(void)
 {
 	return !mgrepl_replicate && mgrepl_in_database() && mgrepl_transfer_stage() == MG_TRANSFER_COPYING && mgrepl_sst_is_logical();
 }
@@ -320,7 +320,7 @@ as_written(PlannedStmt *pstmt, const char *text)
 PlannedStmt *
 mgrepl_dump_before_utility(PlannedStmt *pstmt, const char *text, List **loans)
 {
-	if (!session_loads_dump())
+	if (!mgrepl_dump_is_loading())
 		return pstmt;
 	*loans = mgrepl_dump_lend_operators(pstmt->utilityStmt);
 	return as_written(pstmt, text);

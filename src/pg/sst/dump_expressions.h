@@ -8,6 +8,9 @@
 
 #include "nodes/plannodes.h"
 
+/* Does this session load a dump into a joiner? */
+extern bool mgrepl_dump_is_loading(void);
+
 /*
  * From the ProcessUtility hook, for top-level statements.  Returns the statement to execute.  In
  * a session that loads a dump into a joiner, also sets *loans, which the caller must pass to

@@ -20,14 +20,23 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "pg/util/as_owner.h"
 #include "pg/util/compat.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_dump_fill_matview);
 
+typedef struct Fill
+{
+	Relation	view;
+	Relation	table;
+} Fill;
+
 /* Inserts the rows of the table into the view and its indexes. */
 static void
-copy_rows(Relation view, Relation table)
+copy_rows(void *arg)
 {
+	Relation	view = ((const Fill *) arg)->view;
+	Relation	table = ((const Fill *) arg)->table;
 	EState	   *estate = CreateExecutorState();
 	ResultRelInfo *target = makeNode(ResultRelInfo);
 	TupleTableSlot *source = table_slot_create(table, &estate->es_tupleTable);
@@ -79,7 +88,7 @@ mgrepl_dump_fill_matview(PG_FUNCTION_ARGS)
 	if (table->rd_rel->relkind != RELKIND_RELATION || RelationGetNumberOfAttributes(table) != 1 ||
 		TupleDescAttr(RelationGetDescr(table), 0)->atttypid != TEXTOID)
 		elog(ERROR, "\"%s\" is not a table of one text column", RelationGetRelationName(table));
-	copy_rows(view, table);
+	mgrepl_as_owner(RelationGetRelid(view), copy_rows, &(Fill) {.view = view,.table = table});
 	SetMatViewPopulatedState(view, true);
 	table_close(table, NoLock);
 	table_close(view, NoLock);

@@ -1,4 +1,6 @@
 
+DROP FUNCTION mgrepl.check_source(regclass, boolean);
+
 -- Each GRANT above has recorded the object's whole ACL as the extension's own, which pg_dump omits.
 -- Remove the roles that an administrator has added.
 DO $$
