@@ -62,12 +62,18 @@ enum
 static int	database = MAIN_DATABASE;	/* the row of the one that is being checked */
 static bool names_database;		/* there are several, and one of them is being checked */
 
+/* The table of the main database that is being checked, and its name under the user's search_path */
+static const char *current_table;
+static char current_table_shown[CLI_TEXT_MAX / 2];
+
 /* Names an object in a message.  The result is valid until the next call. */
 static const char *
 label(const char *name)
 {
 	static char text[CLI_TEXT_MAX];
 
+	if (name == current_table)
+		name = current_table_shown;
 	if (!names_database)
 		return name;
 	snprintf(text, sizeof(text), "%s in %s", name, PQgetvalue(databases, database, DB_QUOTED));
@@ -718,16 +724,37 @@ may_repair(void)
 	return true;
 }
 
-/* Finds a relation by the user's search_path, which no other query of a further database may use.  0: there is none. */
+/*
+ * Returns the value of a query under the user's search_path, which no other query may use: the
+ * database's owner can have set it.  The query must qualify all of its own names.
+ */
 static bool
-find_relation(const char *name, char *oid, size_t cap)
+value_under_users_path(const char *sql, const char *parameter, char *value, size_t cap)
 {
 	PGconn	   *conn = nodes[0].conn;
 	bool		good = cli_execute(conn, "BEGIN") && cli_execute(conn, "SET LOCAL search_path TO DEFAULT") &&
-		cli_value(conn, "SELECT coalesce(pg_catalog.to_regclass($1)::pg_catalog.oid, '0')", name, oid, cap);
+		cli_value(conn, sql, parameter, value, cap);
 
 	PQclear(cli_exec(conn, "ROLLBACK"));
 	return good;
+}
+
+/* The OID is 0 if there is no such relation. */
+static bool
+find_relation(const char *name, char *oid, size_t cap)
+{
+	return value_under_users_path("SELECT coalesce(pg_catalog.to_regclass($1)::pg_catalog.oid, '0')", name, oid, cap);
+}
+
+/* Makes label() show a table of the main database as the user would name it. */
+static void
+begin_table(const char *table)
+{
+	bool		found = database == MAIN_DATABASE && PQstatus(nodes[0].conn) == CONNECTION_OK && !cli_interrupted &&
+		value_under_users_path("SELECT coalesce(pg_catalog.to_regclass($1)::pg_catalog.text, $1)", table,
+							   current_table_shown, sizeof(current_table_shown));
+
+	current_table = found ? table : NULL;
 }
 
 /* The tables that hold the rows of this one: its partitions, or itself. */
@@ -786,6 +813,7 @@ check(const char *name, PGresult *tables, bool repairs, int code)
 		bool		readable = true;
 		int			n = goes_on() ? nodes_with(PQgetvalue(tables, i, 1), PQgetvalue(tables, i, 2), &readable) : -1;
 
+		begin_table(table);
 		unreadable = unreadable || !readable;
 		if (n == n_nodes && readable)
 			code = note(table, repairs ? repair_table(table) : check_table(table, NULL), code);
@@ -801,6 +829,7 @@ check(const char *name, PGresult *tables, bool repairs, int code)
 	}
 	cli_erase_bar();
 	progress.terminal = false;
+	current_table = NULL;
 	PQclear(tables);
 	return code;
 }

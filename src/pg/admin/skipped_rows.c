@@ -12,6 +12,7 @@
 
 #include "access/table.h"
 #include "catalog/catalog.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_operator.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
@@ -25,6 +26,8 @@
 
 #include "pg/admin/skipped_rows.h"
 #include "pg/catalog/fingerprint.h"
+#include "pg/util/as_owner.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/value.h"
 
@@ -55,6 +58,7 @@ typedef struct Column
 
 typedef struct Target
 {
+	Oid			relid;
 	const char *name;			/* quoted and qualified */
 	bool		is_matview;
 	bool		has_key;
@@ -62,6 +66,14 @@ typedef struct Target
 	int			n;
 	Column	   *columns;
 } Target;
+
+typedef struct Part
+{
+	const Target *target;
+	List	   *events;
+	const MgSqlSink *sink;
+	const char *search_path;	/* under which names are written */
+} Part;
 
 /* ---- events ---- */
 
@@ -255,6 +267,7 @@ find_target(const MgSkippedTable *table)
 	int			natts = RelationGetNumberOfAttributes(rel);
 	int			last = natts;
 
+	target->relid = RelationGetRelid(rel);
 	target->name = quote_qualified_identifier(table->schema, table->name);
 	target->is_matview = rel->rd_rel->relkind == RELKIND_MATVIEW;
 	target->has_key = table->n_identity > 0;
@@ -471,39 +484,48 @@ put_change(const Target *target, const mg_event *event, mg_event_type phase, con
 		sink->put(sink->arg, insert_sql(target, change.after, false));
 }
 
-void
-mgrepl_skipped_put_rows(const MgSkippedTable *table, const MgSqlSink *sink)
+static void
+put_changes(void *arg)
 {
 	static const mg_event_type phases[] = {MG_EVENT_DELETE, MG_EVENT_UPDATE, MG_EVENT_INSERT};
-	Target	   *target = find_target(table);
+	const Part *part = arg;
 	MemoryContext context;
 	ListCell   *cell;
 
-	if (target->is_matview)
-	{
-		sink->put(sink->arg, psprintf("REFRESH MATERIALIZED VIEW %s;", target->name));
-		return;
-	}
-	if (((const mg_event *) linitial(table->events))->type == MG_EVENT_TRUNCATE)
+	mgrepl_run_set("search_path", part->search_path);
+	if (((const mg_event *) linitial(part->events))->type == MG_EVENT_TRUNCATE)
 	{
 		/* TRUNCATE would refuse a table that a foreign key references. */
-		mgrepl_skipped_put_comment(sink, "The writeset replaces all rows of this table. "
+		mgrepl_skipped_put_comment(part->sink, "The writeset replaces all rows of this table. "
 								   "Later changes to the table are lost.");
-		sink->put(sink->arg, psprintf("DELETE FROM ONLY %s;", target->name));
+		part->sink->put(part->sink->arg, psprintf("DELETE FROM ONLY %s;", part->target->name));
 		return;
 	}
 	context = make_row_context();
 	for (int i = 0; i < lengthof(phases); i++)
 	{
-		foreach(cell, table->events)
+		foreach(cell, part->events)
 		{
 			MemoryContext caller = MemoryContextSwitchTo(context);
 
 			CHECK_FOR_INTERRUPTS();
-			put_change(target, lfirst(cell), phases[i], sink);
+			put_change(part->target, lfirst(cell), phases[i], part->sink);
 			MemoryContextSwitchTo(caller);
 			MemoryContextReset(context);
 		}
 	}
 	MemoryContextDelete(context);
+}
+
+/* Decoding a value can check a domain, and the sink can execute the statements. */
+void
+mgrepl_skipped_put_rows(const MgSkippedTable *table, const MgSqlSink *sink)
+{
+	Part		part = {.target = find_target(table),.events = table->events,.sink = sink};
+
+	part.search_path = pstrdup(namespace_search_path);
+	if (part.target->is_matview)
+		sink->put(sink->arg, psprintf("REFRESH MATERIALIZED VIEW %s;", part.target->name));
+	else
+		mgrepl_as_owner(part.target->relid, put_changes, &part);
 }

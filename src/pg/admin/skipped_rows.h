@@ -38,7 +38,10 @@ typedef struct MgSqlSink
 /* ERROR if the event is malformed. */
 extern MgSkippedTable *mgrepl_skipped_read_table(const mg_event *event);
 
-/* The statements for table->events.  ERROR if the table or a type is missing or has changed. */
+/*
+ * The statements for table->events.  ERROR if the table or a type is missing or has changed.  The
+ * sink receives changes of rows inside mgrepl_as_owner().
+ */
 extern void mgrepl_skipped_put_rows(const MgSkippedTable *table, const MgSqlSink *sink);
 
 /* The same events as comments with the stored values.  Needs no catalog. */

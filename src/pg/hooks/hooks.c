@@ -373,8 +373,7 @@ run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	mgrepl_lock_fence_check();
 	mgrepl_reads_check_table_locks(pstmt);
 	mgrepl_transfer_role_check_utility(pstmt->utilityStmt);
-	if (mgrepl_dump_run_utility(pstmt->utilityStmt, text, context, qc))
-		return;
+	mgrepl_dump_check_utility(pstmt->utilityStmt);
 	if (context == PROCESS_UTILITY_TOPLEVEL)
 		pstmt = mgrepl_dump_before_utility(pstmt, text, &loans);
 	if (context != PROCESS_UTILITY_SUBCOMMAND)
@@ -470,7 +469,9 @@ on_server_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 
 	if (IsA(pstmt->utilityStmt, VacuumStmt))
 		mgrepl_group_analyze_reset();
-	if (IsA(pstmt->utilityStmt, CopyStmt) || IsA(pstmt->utilityStmt, DeclareCursorStmt))
+	if (mgrepl_dump_loads_rows(pstmt->utilityStmt))
+		mgrepl_dump_load_rows((const CopyStmt *) pstmt->utilityStmt, text, qc);
+	else if (IsA(pstmt->utilityStmt, CopyStmt) || IsA(pstmt->utilityStmt, DeclareCursorStmt))
 		mgrepl_export_run(&call.pstmt, run_next_utility, &call);
 	else if (mgrepl_matview_is_replacement(pstmt->utilityStmt))
 		mgrepl_matview_replace(pstmt, text);

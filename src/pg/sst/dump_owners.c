@@ -5,18 +5,23 @@
 
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/xact.h"
 #include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "commands/copy.h"
+#include "commands/dbcommands.h"
 #include "miscadmin.h"
 #include "parser/parse_relation.h"
 #include "tcop/pquery.h"
+#include "tcop/utility.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
+#include "utils/lsyscache.h"
 #include "utils/regproc.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "pg/ddl/plan/create_database.h"
 #include "pg/sst/dump_expressions.h"
 #include "pg/sst/dump_owners.h"
 #include "pg/util/as_owner.h"
@@ -33,12 +38,21 @@ typedef struct Load
 	uint64		rows;
 } Load;
 
+typedef enum Caller
+{
+	CALLER_STATEMENT,			/* no hooked function is running */
+	CALLER_TRUSTED,				/* a superuser's function, such as an event trigger */
+	CALLER_CONFINED				/* another role's function, or whatever that has called */
+} Caller;
+
 static struct
 {
-	PGFunction	next_code;		/* from the fmgr hook to the call_as_owner() that follows it */
+	bool		knows_database;
+	bool		is_added_database;
+	PGFunction	next_code;		/* from the fmgr hook to the call_function() that follows it */
 	Oid			next_owner;
-	bool		in_trusted_function;	/* one of a superuser, such as an event trigger */
-}			calls;
+	Caller		caller;
+}			state;
 
 /* ---- the donor ---- */
 
@@ -74,7 +88,23 @@ mgrepl_dump_copied_table(const Query *query)
 	return InvalidOid;
 }
 
-/* ---- rows on the joiner ---- */
+/* ---- rows of a load ---- */
+
+/* A database cannot be renamed while a process is connected to it, so one lookup is enough. */
+static bool
+is_loading(void)
+{
+	if (!state.knows_database && OidIsValid(MyDatabaseId) && IsNormalProcessingMode() &&
+		IsTransactionState())
+	{
+		const char *name = get_database_name(MyDatabaseId);
+
+		state.is_added_database = name != NULL &&
+			strncmp(name, MG_ADDING_PREFIX, strlen(MG_ADDING_PREFIX)) == 0;
+		state.knows_database = true;
+	}
+	return state.is_added_database || mgrepl_dump_is_loading();
+}
 
 /* Unlike DoCopy(), this needs no privileges on the table or its schema. */
 static void
@@ -88,48 +118,33 @@ load_rows(void *arg)
 	EndCopyFrom(copy);
 }
 
-static bool
-is_load_of_rows(const Node *statement)
+bool
+mgrepl_dump_loads_rows(const Node *statement)
 {
 	const CopyStmt *copy = (const CopyStmt *) statement;
 
 	return IsA(statement, CopyStmt) && copy->is_from && copy->filename == NULL &&
-		copy->whereClause == NULL;
+		copy->whereClause == NULL && is_loading() && superuser();
 }
 
-bool
-mgrepl_dump_run_utility(Node *statement, const char *text, ProcessUtilityContext context,
-						QueryCompletion *qc)
+void
+mgrepl_dump_load_rows(const CopyStmt *statement, const char *text, QueryCompletion *qc)
 {
-	Load		load = {.statement = (const CopyStmt *) statement};
-
-	if (!mgrepl_dump_is_loading())
-		return false;
-
-	/* The superuser's next statement could use a function or type that was created here. */
-	if (context != PROCESS_UTILITY_SUBCOMMAND && InSecurityRestrictedOperation() &&
-		GetCommandLogLevel(statement) == LOGSTMT_DDL)
-		ereport(ERROR,
-				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-				 errmsg("a function cannot run %s while a dump is being loaded",
-						CreateCommandName(statement))));
-	if (context != PROCESS_UTILITY_TOPLEVEL || !is_load_of_rows(statement) || !superuser())
-		return false;
+	Load		load = {.statement = statement};
 
 	PreventCommandIfReadOnly("COPY FROM");
 	load.parse_state = make_parsestate(NULL);
 	load.parse_state->p_sourcetext = text;
-	load.table = table_openrv(load.statement->relation, RowExclusiveLock);
+	load.table = table_openrv(statement->relation, RowExclusiveLock);
 	(void) addRangeTableEntryForRelation(load.parse_state, load.table, RowExclusiveLock, NULL,
 										 false, false);
 	mgrepl_as_owner(RelationGetRelid(load.table), load_rows, &load);
 	table_close(load.table, NoLock);
 	if (qc != NULL)
 		SetQueryCompletion(qc, CMDTAG_COPY, load.rows);
-	return true;
 }
 
-/* ---- expressions in the joiner's DDL ---- */
+/* ---- expressions in the DDL of a load ---- */
 
 /* Copies the fixed part of the function's row.  Returns false if it has been dropped. */
 static bool
@@ -162,50 +177,57 @@ mgrepl_dump_needs_fmgr(Oid function)
 {
 	FormData_pg_proc form;
 
-	return mgrepl_dump_is_loading() && read_function(function, &form) && is_hooked(&form);
+	return is_loading() && read_function(function, &form) && is_hooked(&form);
 }
 
+/* Only a superuser's privileges are exchanged, so a function never gains any. */
 static Datum
-call_as_owner(PG_FUNCTION_ARGS)
+call_function(PG_FUNCTION_ARGS)
 {
-	PGFunction	code = calls.next_code;
-	bool		is_trusted = superuser_arg(calls.next_owner);
+	PGFunction	code = state.next_code;
+	bool		is_trusted = superuser_arg(state.next_owner);
+	Oid			role = superuser() ? state.next_owner : GetUserId();
 	Datum		result;
 
 	fcinfo->flinfo->fn_addr = code;
-	MG_RUN_AS(is_trusted ? InvalidOid : calls.next_owner,
-			  is_trusted ? 0 : MG_RUN_RESTRICTED | MG_RUN_DEFINER);
+	MG_RUN_AS(is_trusted ? InvalidOid : role, is_trusted ? 0 : MG_RUN_RESTRICTED | MG_RUN_DEFINER);
 	{
-		MG_RUN_ASSIGN(calls.in_trusted_function, is_trusted);
+		if (state.caller != CALLER_CONFINED)
+			MG_RUN_ASSIGN(state.caller, is_trusted ? CALLER_TRUSTED : CALLER_CONFINED);
 		result = code(fcinfo);
 	}
 	MG_END_RUN();
 	return result;
 }
 
-/* A restricted operation already runs as the owner of a table or of a function. */
-static bool
-runs_with_privileges_of_load(void)
-{
-	return mgrepl_dump_is_loading() && !InSecurityRestrictedOperation();
-}
-
+/* After this hook, PostgreSQL calls the address that the lookup holds. */
 void
 mgrepl_dump_around_function(FmgrHookEventType event, FmgrInfo *function)
 {
 	FormData_pg_proc form;
 
-	if (event != FHET_START || !runs_with_privileges_of_load() || !superuser_arg(GetOuterUserId()) ||
-		!read_function(function->fn_oid, &form) || !is_hooked(&form))
+	if (event != FHET_START || !is_loading() || !read_function(function->fn_oid, &form) ||
+		!is_hooked(&form))
 		return;
-	calls.next_code = function->fn_addr;
-	calls.next_owner = form.proowner;
-	function->fn_addr = call_as_owner;
+	state.next_code = function->fn_addr;
+	state.next_owner = form.proowner;
+	function->fn_addr = call_function;
 }
 
-/* The script's own statements, as opposed to DDL.  A statement has no portal during its analysis. */
+/* The superuser's next statement could use a function or type that is created here. */
+void
+mgrepl_dump_check_utility(Node *statement)
+{
+	if (state.caller == CALLER_CONFINED && GetCommandLogLevel(statement) == LOGSTMT_DDL)
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("a function cannot run %s while a dump is being loaded",
+						CreateCommandName(statement))));
+}
+
+/* These contain no user's expression.  A statement has no portal during its analysis. */
 static bool
-is_in_statement_of_script(void)
+is_in_trusted_statement(void)
 {
 	switch (ActivePortal != NULL ? ActivePortal->commandTag : CMDTAG_UNKNOWN)
 	{
@@ -221,17 +243,21 @@ is_in_statement_of_script(void)
 	}
 }
 
+/*
+ * A restricted operation already runs as an owner.  An applier need not check, because the
+ * statement's origin has.
+ */
 void
 mgrepl_dump_check_access(ObjectAccessType access, Oid object)
 {
 	FormData_pg_proc form;
 
-	if (access != OAT_FUNCTION_EXECUTE || !runs_with_privileges_of_load() ||
-		calls.in_trusted_function || is_in_statement_of_script() ||
-		!read_function(object, &form))
+	if (access != OAT_FUNCTION_EXECUTE || MyProcPort == NULL || !is_loading() ||
+		InSecurityRestrictedOperation() || state.caller != CALLER_STATEMENT ||
+		is_in_trusted_statement() || !read_function(object, &form))
 		return;
 
-	/* call_as_owner() confines it. */
+	/* call_function() confines it. */
 	if (is_hooked(&form) && !superuser_arg(form.proowner))
 		return;
 	if (form.provolatile == PROVOLATILE_VOLATILE ||
@@ -240,5 +266,5 @@ mgrepl_dump_check_access(ObjectAccessType access, Oid object)
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("cannot load a dump in which a constraint would call function %s "
 						"as a superuser", format_procedure(object)),
-				 errhint("Use mgrepl.sst_method = basebackup.")));
+				 errhint("Drop the constraint, and add it again afterwards.")));
 }

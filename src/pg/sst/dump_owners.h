@@ -1,11 +1,12 @@
 /*
  * pg/sst/dump_owners.h - keeps users' code from running with the privileges of a dump's sessions.
  *
- * On the donor, a role that can read everything copies rows.  On the joiner, a superuser runs the
- * statements of pg_dump.  They cannot run as the owners, which need not have the privileges to
- * create what they own.  See decision 0112.
+ * On a donor, a role that can read everything copies rows.  A superuser loads the dump: into a
+ * joiner, or into the new database of "mgreplctl add-database", where appliers repeat the DDL.  Its
+ * statements cannot run as the owners, which need not have the privileges to create what they own.
+ * See decision 0112.
  *
- * The hooks call these functions.  None of them affects another session.
+ * The hooks call these functions.  They affect no other session.
  */
 #ifndef MGREPL_DUMP_OWNERS_H
 #define MGREPL_DUMP_OWNERS_H
@@ -15,7 +16,7 @@
 #include "catalog/objectaccess.h"
 #include "fmgr.h"
 #include "nodes/parsenodes.h"
-#include "tcop/utility.h"
+#include "tcop/cmdtag.h"
 
 /*
  * On the donor: if the query merely copies the rows of one table for a dump, returns that table.
@@ -23,15 +24,15 @@
  */
 extern Oid	mgrepl_dump_copied_table(const Query *query);
 
-/*
- * On the joiner: executes COPY FROM as the table's owner, and returns true.  Returns false for
- * other statements.  Raises an error for DDL that a user's function runs.
- */
-extern bool mgrepl_dump_run_utility(Node *statement, const char *text,
-									ProcessUtilityContext context, QueryCompletion *qc);
+/* Is this the COPY FROM of a load?  The second function executes it as the table's owner. */
+extern bool mgrepl_dump_loads_rows(const Node *statement);
+extern void mgrepl_dump_load_rows(const CopyStmt *statement, const char *text, QueryCompletion *qc);
+
+/* Raises an error if a user's function runs DDL during a load. */
+extern void mgrepl_dump_check_utility(Node *statement);
 
 /*
- * On the joiner, DDL evaluates expressions as the superuser: it simplifies them, checks literals
+ * In a load, DDL evaluates expressions as the superuser: it simplifies them, checks literals
  * against domains, and validates constraints.  The first two functions make a user's function run
  * as its own owner there.  The third raises an error for a call that cannot be confined in this
  * way, such as one of pg_read_file().

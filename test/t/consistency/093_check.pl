@@ -90,8 +90,13 @@ is("$r->{exit} " . $c->sql(2, 'SELECT count(*) FROM hot'), '0 2000', 'more rows 
 
 # A stand-in plays rows that are being written: those below 2000 are the same at a closer look.  The last one is not in the list.
 alone(2, 'UPDATE hot SET n = n + 1 WHERE id BETWEEN 1000 AND 2000');
-my $real = $c->main->sql(1, q{SELECT pg_get_functiondef('mgrepl.check_rows'::regproc)});
-my $stand_in = $real =~ s/^BEGIN$/BEGIN IF keys::text !~ '2000' THEN RETURN '{}'; END IF;/mr;
+my $stand_in = <<'SQL';
+ALTER FUNCTION mgrepl.temporary_functions RENAME TO real_functions;
+CREATE FUNCTION mgrepl.temporary_functions(boolean) RETURNS text RETURN mgrepl.real_functions($1) || $$;
+	CREATE FUNCTION pg_temp.check_rows(regclass, int, keys text) RETURNS jsonb LANGUAGE sql
+	AS 'SELECT CASE WHEN keys ~ ''2000'' THEN pg_temp.check_rows($1, $2, NULL, keys::jsonb) ELSE ''{}'' END' $$
+SQL
+my $real = 'DROP FUNCTION mgrepl.temporary_functions; ALTER FUNCTION mgrepl.real_functions RENAME TO temporary_functions';
 $c->main->sql($_, "SET mgrepl.replicate = off; $stand_in") for $c->all;
 $r = check('hot');
 like("$r->{exit} $r->{out}$r->{err}", qr/^1 .*too many of its rows are being written/, 'a list that was cut short says nothing of the rows behind it');

@@ -30,7 +30,6 @@
 #define EMPTY_TEMPLATE	"template0"
 #define NUMBER_OPTION	"mgrepl_number"
 #define TEMPLATE_OPTION	"mgrepl_template"
-#define ADDED_PREFIX	"mgrepl_adding_"	/* the temporary name in cli/add_database.c */
 #define BEGUN_DIR		"base"	/* a state transfer copies it */
 #define BEGUN_PREFIX	"mgrepl_new_database."
 #define BEGUN_SUBID		4		/* in the tag of a lock on a database */
@@ -115,7 +114,7 @@ mgrepl_database_begin_create(const PlannedStmt *statement)
 	CreatedbStmt *stmt = castNode(CreatedbStmt, copy->utilityStmt);
 
 	if (!(mgrepl_guc_lists_database(stmt->dbname) ||
-		  (strncmp(stmt->dbname, ADDED_PREFIX, strlen(ADDED_PREFIX)) == 0 && superuser())) ||
+		  (strncmp(stmt->dbname, MG_ADDING_PREFIX, strlen(MG_ADDING_PREFIX)) == 0 && superuser())) ||
 		!mgrepl_database_may_create())
 		return NULL;
 	require_new_release();

@@ -11,6 +11,9 @@
 #include "nodes/parsenodes.h"
 #include "nodes/plannodes.h"
 
+/* How the temporary name of a database in cli/add_database.c begins */
+#define MG_ADDING_PREFIX	"mgrepl_adding_"
+
 /*
  * Returns the statement to run if the new database is to be replicated, and otherwise NULL.  After
  * it has run, the second function records the database and returns the text for other nodes.
