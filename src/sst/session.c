@@ -18,6 +18,9 @@ static const char *const settings[][2] = {
 	{"mgrepl.sync_wait", "off"},
 	{"mgrepl.cluster_locks", "off"},
 
+	/* A database's owner could otherwise replace the operators and functions of our queries. */
+	{"search_path", "pg_catalog,pg_temp"},
+
 	/* Otherwise a statement that waits for a lock outlives a program that was interrupted. */
 	{"client_connection_check_interval", "1s"},
 };
