@@ -40,6 +40,7 @@
 #include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
+#include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
@@ -60,6 +61,7 @@
 #include "pg/sst/dump.h"
 #include "pg/sst/sst.h"
 #include "pg/submit/message.h"
+#include "pg/util/as_owner.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
 #include "pg/writeset/message_kinds.h"
@@ -184,6 +186,21 @@ refuse_misplaced_columns(void)
 
 /* A copy of files has the same numbers of types and labels, and so the same rows in each partition.  A dump has not. */
 static void
+refuse_numbered_key(void *arg)
+{
+	const DumpedTable *t = arg;
+	Oid			type = mgrepl_differ_type_without_place(t->oid);
+
+	if (OidIsValid(type))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("a dump would assign rows of table \"%s\" to different partitions", NameStr(t->name)),
+				 errdetail("The partition for a value of type %s depends on OIDs, which differ between servers.", format_type_be(type)),
+				 errhint("Join the node with mgrepl.sst_method = 'basebackup'.")));
+}
+
+/* Reading a partition key simplifies its expressions, which can call the owner's functions. */
+static void
 refuse_numbered_partitions(List *tables)
 {
 	ListCell   *lc;
@@ -191,14 +208,9 @@ refuse_numbered_partitions(List *tables)
 	foreach(lc, tables)
 	{
 		DumpedTable *t = lfirst(lc);
-		Oid			type = mgrepl_differ_type_without_place(t->oid);
 
-		if (OidIsValid(type))
-			ereport(ERROR,
-					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("a dump would assign rows of table \"%s\" to different partitions", NameStr(t->name)),
-					 errdetail("The partition for a value of type %s depends on OIDs, which differ between servers.", format_type_be(type)),
-					 errhint("Join the node with mgrepl.sst_method = 'basebackup'.")));
+		if (get_rel_relkind(t->oid) == RELKIND_PARTITIONED_TABLE)
+			mgrepl_as_owner(t->oid, refuse_numbered_key, t);
 	}
 }
 

@@ -27,8 +27,8 @@
 #include "pg/util/as_owner.h"
 #include "pg/util/run_as.h"
 
-/* How mgrepl-sst-dump names its sessions */
-#define APPLICATION_PREFIX	"mgrepl sst "
+/* How bgworkers/joiner.c names the sessions of a transfer */
+#define APPLICATION_PREFIX	"mgrepl sst"
 
 typedef struct Load
 {
