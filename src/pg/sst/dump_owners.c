@@ -13,6 +13,7 @@
 #include "miscadmin.h"
 #include "parser/parse_relation.h"
 #include "tcop/pquery.h"
+#include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
@@ -229,6 +230,9 @@ mgrepl_dump_check_utility(Node *statement)
 static bool
 is_in_trusted_statement(void)
 {
+	/* pg_restore writes large objects through the fast-path interface, which has no query. */
+	if (debug_query_string == NULL)
+		return true;
 	switch (ActivePortal != NULL ? ActivePortal->commandTag : CMDTAG_UNKNOWN)
 	{
 		case CMDTAG_SELECT:

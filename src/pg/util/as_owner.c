@@ -96,7 +96,7 @@ mgrepl_owner_path(Oid relation)
 	return path->data;
 }
 
-/* A security-restricted operation cannot create temporary tables, but all other objects. */
+/* PostgreSQL forbids only some kinds of them in a security-restricted operation. */
 static int
 count_temporary_objects(void)
 {

@@ -7,6 +7,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/local\ changes\ are\ not\ recorded/x);
+
 # guard() fails for any role but the one that it names.
 my $tables = <<'SQL';
 CREATE FUNCTION public.guard(owner name) RETURNS int LANGUAGE plpgsql IMMUTABLE AS $$
@@ -104,12 +106,12 @@ CREATE TABLE planted (id int);
 CREATE INDEX ON planted (id) WHERE id > open.zero();
 ALTER TABLE planted OWNER TO team;
 CREATE OR REPLACE FUNCTION open.plant() RETURNS void LANGUAGE plpgsql
-	AS 'BEGIN CREATE DOMAIN pg_temp.text AS int; END';
+	AS 'BEGIN CREATE OR REPLACE FUNCTION pg_temp.table_hash(oid) RETURNS int RETURN 1; END';
 SQL
 is($c->sql(1, q{SELECT mgrepl.path_of('planted')}), 'pg_catalog, public, pg_temp',
 	'the path has no schema in which other roles can create functions');
-denied(q{SELECT mgrepl.table_hash('planted')}, qr/cannot create temporary objects/,
-	'the owner cannot leave a type in the caller\'s session');
+denied(q{SELECT mgrepl.table_hash('planted')}, qr/cannot\ create.*temporary/x,
+	'the owner cannot leave a function in the caller\'s session');
 $c->sql(1, 'DROP TABLE planted');
 
 my $own = q{CREATE FUNCTION pg_temp.table_hash(regclass) RETURNS text LANGUAGE sql

@@ -9,6 +9,8 @@ use MgCluster;
 use MgRelease;
 use Test::More;
 
+MgLogs::expect(qr/local\ changes\ are\ not\ recorded/x);
+
 my $tables = <<'SQL';
 CREATE TYPE mood AS ENUM ('good', 'it''s "bad"');
 CREATE DOMAIN code AS varchar(5);
@@ -26,7 +28,8 @@ $c->sql(1, 'CREATE DATABASE shop');
 $c->in('shop')->sql(1, $tables);
 $c->settle;
 
-my $new = $c->add_lone(conf => "mgrepl.sst_method = dump\n");
+my $new = $c->add_lone(conf => "mgrepl.sst_method = dump\ndynamic_library_path = '\$libdir'\n");
+$c->sql($new, q{DROP EXTENSION mgrepl; CREATE EXTENSION mgrepl VERSION '1.6'});
 $c->join_by_snapshot($new);
 is($c->sql($new, 'SELECT * FROM mgrepl.database_hash()'),
 	$c->sql(1, 'SELECT * FROM mgrepl.database_hash()'), 'a joiner has the hashes of its donor');
