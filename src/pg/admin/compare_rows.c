@@ -372,7 +372,8 @@ check_rows(PG_FUNCTION_ARGS)
 	TupleTableSlot *row;
 
 	sql = psprintf("SELECT coalesce(jsonb_object_agg(name, hash), '{}') FROM (SELECT %s AS name,"
-				   " concat(count(*), ':', sum(hashtextextended(content COLLATE \"C\", 0)::numeric))"
+				   " concat(count(*), ':',"
+				   "  sum(hashtextextended(content COLLATE \"C\", 0)::numeric))"
 				   " AS hash FROM (%s) r WHERE %s GROUP BY 1) g",
 				   among == NULL && keys == NULL ? BUCKET_SQL : "key",
 				   rows_query(table, keys != NULL),

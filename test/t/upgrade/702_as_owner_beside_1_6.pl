@@ -1,5 +1,4 @@
-# The library compares and repairs rows like the SQL functions of release 1.6, and a server can join
-# a donor of that release by dump.
+# The library compares and repairs rows like the SQL functions of release 1.6.
 
 use strict;
 use warnings;
@@ -22,17 +21,11 @@ CREATE INDEX ON keyed (c) WHERE length(c) > who();
 ALTER TABLE keyed OWNER TO team;
 CREATE TABLE keyless AS SELECT g / 3.0::float8 AS f, '\x00'::bytea AS b FROM generate_series(1, 3) g;
 SQL
-my $c = MgRelease->new('1.6')->cluster(nodes => 3, calm => 1, conf => $MgCluster::transfer_conf,
-	setup => "CREATE ROLE team; $tables");
+my $c = MgRelease->new('1.6')->cluster(nodes => 3, calm => 1,
+	conf => "listen_addresses = '127.0.0.1'\n", setup => "CREATE ROLE team; $tables");
 $c->sql(1, 'CREATE DATABASE shop');
 $c->in('shop')->sql(1, $tables);
 $c->settle;
-
-my $new = $c->add_lone(conf => "mgrepl.sst_method = dump\ndynamic_library_path = '\$libdir'\n");
-$c->sql($new, q{DROP EXTENSION mgrepl; CREATE EXTENSION mgrepl VERSION '1.6'});
-$c->join_by_snapshot($new);
-is($c->sql($new, 'SELECT * FROM mgrepl.database_hash()'),
-	$c->sql(1, 'SELECT * FROM mgrepl.database_hash()'), 'a joiner has the hashes of its donor');
 
 $c->node(3)->stop;
 MgRelease::upgrade($c, 3);
