@@ -183,7 +183,9 @@ waive_privileges(PlannedStmt *plan, Oid relation)
 
 		if (entry->relid == relation)
 		{
-			entry->requiredPerms = 0;
+			/* This field would also choose the user mapping of a foreign table. */
+			if (get_rel_relkind(relation) != RELKIND_FOREIGN_TABLE)
+				entry->checkAsUser = BOOTSTRAP_SUPERUSERID;
 			found = true;
 		}
 	}

@@ -39,6 +39,8 @@ CREATE FUNCTION trap() RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN
 	RETURN 1;
 END $$;
 CREATE INDEX ON t ((id + trap()));
+ALTER TABLE t OWNER TO plain;
+GRANT EXECUTE ON FUNCTION trap TO plain;
 CREATE FUNCTION on_ddl() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
 	RAISE 'an event trigger has fired';
 END $$;
@@ -103,7 +105,7 @@ my $of_shop = q{SELECT table_name, split_part(hash, ':', 1) FROM mgrepl.database
 	WHERE table_name IN ('public.t in shop', '[not hashed] in shop')};
 is($c->sql(2, "SET ROLE reader; $of_shop"), 'public.t in shop|1500', 'a reader of all data');
 is(join(',', slurp_file($c->node(2)->logfile) =~ /index\ expression\ ran\ as\ (\w+)/gx),
-	'reader', "... runs users' functions with its own privileges");
+	'plain', "... runs a table's functions as its owner");
 is($c->sql(2, "SET ROLE plain; $of_shop"), '[not hashed] in shop|', 'another role gets no hash');
 $c->sql(2, 'REVOKE CONNECT ON DATABASE shop FROM PUBLIC');
 is($c->sql(2, "SET ROLE reader; $of_shop"), '[not hashed] in shop|', '... nor one without CONNECT');
