@@ -20,7 +20,7 @@ BEGIN
                   'move_choose', 'move_copy', 'move_discard', 'move_lock', 'move_shard', 'move_sql', 'move_start_log',
                   'move_step', 'place_shard', 'rebalance', 'reference_table', 'refuse_conversion',
                   'check_plain_table', 'group_command', 'groups_upgrade', 'move_advance', 'move_lock_tables', 'move_order',
-                  'move_query', 'move_scope', 'query_as',
+                  'move_query', 'move_rows_sql', 'move_scope', 'query_as',
                   'revoke_defaults', 'shard_table', 'table_extras', 'table_parts', 'unshard_table',
                   'group_query', 'group_query_apart', 'group_prepared', 'group_resolve', 'groups_resolve', 'groups_end_orphans', 'in_doubt_list', 'token_prune',
                   'attach_group', 'break_group_deadlocks', 'group_waits', 'lock_list', 'verify', 'verify_finding_list', 'verify_total_rows',

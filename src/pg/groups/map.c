@@ -33,7 +33,6 @@
 #include "pg/node/error.h"
 #include "pg/nontable/analyze.h"
 
-#define CONVERSION_SCHEMA	"mgrepl_converting"
 #define STAGING_PREFIX		"mgrepl_new_"
 
 PG_FUNCTION_INFO_V1(mgrepl_analyze_later);
@@ -180,8 +179,8 @@ mgrepl_map_kind(Oid relid)
 bool
 mgrepl_map_is_converting(Oid relid)
 {
-	return OidIsValid(get_namespace_oid(CONVERSION_SCHEMA, true)) &&
-		has_trigger(relid, "mgrepl_move", CONVERSION_SCHEMA);
+	return OidIsValid(get_namespace_oid(MG_CONVERSION_SCHEMA, true)) &&
+		has_trigger(relid, "mgrepl_move", MG_CONVERSION_SCHEMA);
 }
 
 bool
@@ -189,7 +188,7 @@ mgrepl_map_is_staging(Oid schema)
 {
 	const char *name = get_namespace_name(schema);
 
-	return name != NULL && (strcmp(name, CONVERSION_SCHEMA) == 0 ||
+	return name != NULL && (strcmp(name, MG_CONVERSION_SCHEMA) == 0 ||
 							strncmp(name, STAGING_PREFIX, strlen(STAGING_PREFIX)) == 0);
 }
 

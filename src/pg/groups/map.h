@@ -12,6 +12,9 @@
 #include "access/attnum.h"
 #include "nodes/pg_list.h"
 
+/* Exists while tables are being converted. */
+#define MG_CONVERSION_SCHEMA	"mgrepl_converting"
+
 typedef enum MgMapKind
 {
 	MG_MAP_NONE,				/* the relation has nothing to do with groups */

@@ -81,7 +81,8 @@ BEGIN
         OR NOT current_setting('mgrepl.replicate')::boolean THEN
         RAISE 'cannot change node groups or their tables in this transaction'
             USING ERRCODE = '0A000', HINT = 'Use READ COMMITTED, with mgrepl.replicate on.';
-    ELSIF to_regclass('mgrepl_groups.map_lock') IS NULL THEN
+    ELSIF NOT EXISTS (SELECT FROM pg_foreign_data_wrapper WHERE fdwname = 'mgrepl_groups') THEN
+        -- Until then, any role can have created a schema mgrepl_groups.
         RAISE 'this database has no node groups'
             USING ERRCODE = '55000', HINT = 'Call mgrepl.add_group() first.';
     END IF;
@@ -275,7 +276,10 @@ BEGIN
     -- pg_dump reads all tables, whoever runs it.
     GRANT USAGE ON SCHEMA mgrepl_groups TO PUBLIC;
     GRANT SELECT ON ALL TABLES IN SCHEMA mgrepl_groups TO PUBLIC;
-    IF to_regnamespace('mgrepl_tokens') IS NULL THEN
+
+    -- That function refuses a schema that another role has created.
+    IF NOT EXISTS (SELECT FROM pg_namespace n JOIN pg_roles r ON r.oid = nspowner
+                   WHERE nspname = 'mgrepl_tokens' AND rolsuper) THEN
         PERFORM mgrepl.enable_commit_tokens();
     END IF;
     CREATE TRIGGER refuse BEFORE INSERT OR UPDATE OR DELETE ON mgrepl_groups.moves

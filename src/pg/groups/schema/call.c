@@ -5,15 +5,19 @@
 
 #include "catalog/pg_authid.h"
 #include "executor/spi.h"
+#include "executor/tstoreReceiver.h"
+#include "funcapi.h"
 #include "miscadmin.h"
 #include "utils/guc.h"
 
 #include "pg/groups/deparse.h"
 #include "pg/groups/query.h"
+#include "pg/util/as_owner.h"
 #include "pg/util/extension.h"
 #include "pg/util/run_as.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_query_as);
+PG_FUNCTION_INFO_V1(mgrepl_convert_query);
 
 /* Returns the rows in the form of mgrepl_group_query(). */
 static List *
@@ -77,18 +81,44 @@ run_restricted(Oid role, const char *sql)
 	return rows;
 }
 
+static void
+require_superuser(void)
+{
+	if (!superuser())
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("must be superuser to convert or move tables")));
+}
+
 /* query_as(actor regrole, sql text) returns setof text[]; a null actor is the current user */
 Datum
 mgrepl_query_as(PG_FUNCTION_ARGS)
 {
 	const char *sql = PG_ARGISNULL(1) ? "" : text_to_cstring(PG_GETARG_TEXT_PP(1));
 
-	if (!superuser())
-		ereport(ERROR,
-				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-				 errmsg("must be superuser to convert or move tables")));
+	require_superuser();
 	return mgrepl_return_rows(fcinfo,
 							  PG_ARGISNULL(0) ? run(sql) : run_restricted(PG_GETARG_OID(0), sql));
+}
+
+/*
+ * convert_query(tbl regclass, sql text) returns table (k integer, r text)
+ *
+ * Runs a statement as the table's owner.  A SELECT uses the snapshot of the calling query.
+ */
+Datum
+mgrepl_convert_query(PG_FUNCTION_ARGS)
+{
+	ReturnSetInfo *set = (ReturnSetInfo *) fcinfo->resultinfo;
+	DestReceiver *dest = CreateDestReceiver(DestTuplestore);
+
+	require_superuser();
+	InitMaterializedSRF(fcinfo, 0);
+	SetTuplestoreDestReceiverParams(dest, set->setResult, CurrentMemoryContext, false,
+									set->setDesc, "the query must return an integer and a text");
+	mgrepl_owner_execute(PG_GETARG_OID(0), text_to_cstring(PG_GETARG_TEXT_PP(1)), 0, NULL, dest);
+	dest->rDestroy(dest);
+	return (Datum) 0;
 }
 
 bool

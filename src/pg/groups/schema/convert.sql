@@ -9,6 +9,12 @@ CREATE FUNCTION mgrepl.query_as(actor regrole, sql text) RETURNS SETOF text[]
 LANGUAGE C ROWS 10 AS 'MODULE_PATHNAME', 'mgrepl_query_as';
 COMMENT ON FUNCTION mgrepl.query_as IS 'internal: runs SQL in this cluster, as a role unless that is null';
 
+-- Every query on a user's table in this cluster goes through this function, because even the planner
+-- calls the owner's functions.
+CREATE FUNCTION mgrepl.convert_query(tbl regclass, sql text) RETURNS TABLE (k integer, r text)
+LANGUAGE C STRICT AS 'MODULE_PATHNAME', 'mgrepl_convert_query';
+COMMENT ON FUNCTION mgrepl.convert_query IS 'internal: runs a query as the owner of a table';
+
 CREATE FUNCTION mgrepl.stored_columns(tbl regclass, prefix text DEFAULT '') RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
     SELECT string_agg(prefix || quote_ident(attname), ', ' ORDER BY attnum) FROM pg_attribute
@@ -322,7 +328,8 @@ DECLARE
     key text := attname FROM pg_partitioned_table JOIN pg_attribute
         ON (attrelid, attnum) = (partrelid, partattrs[0]) WHERE partrelid = staged;
     identities oid[]; identity_names text[]; release text; adopt text;
-    extras text; parts text; old_sequence regclass; dependents record;
+    owner regrole := relowner FROM pg_class WHERE oid = tbl;
+    extras text; parts text; checks text; old_sequence regclass; dependents record;
 BEGIN
     -- A serial column keeps its sequence.  An identity column needs a new one.
     SELECT array_agg(s) FILTER (WHERE deptype = 'i'),
@@ -342,9 +349,16 @@ BEGIN
     extras := mgrepl.table_extras(tbl, identities);
     dependents := mgrepl.convert_redefinitions(tbl, always_as_owner => actor IS NOT NULL);
 
+    -- The owner need not have the privileges for all statements, such as CREATE on the schema.  So it
+    -- runs only those that can call its code.  PostgreSQL builds an index as the owner anyway.
+    IF mgrepl.convert_parsing_runs_code(mgrepl.convert_expressions(tbl)) THEN
+        actor := owner;
+    END IF;
+
     -- ONLY leaves an index invalid, as a dump would.  Applications see it, and shards enforce it.
-    parts := string_agg(concat(head, CASE WHEN step = 2 OR head ^@ 'CREATE' THEN 'ONLY ' END, tail), ';')
-        FROM mgrepl.table_parts(tbl) WHERE step > 1;
+    SELECT string_agg(head || 'ONLY ' || tail, ';') FILTER (WHERE step = 2 OR head ^@ 'CREATE'),
+        string_agg(head || tail, ';') FILTER (WHERE step = 3 AND head ^@ 'ALTER')
+    INTO parts, checks FROM mgrepl.table_parts(tbl) WHERE step > 1;
 
     EXECUTE format('%s; ALTER TABLE %s SET SCHEMA mgrepl_converting; ALTER TABLE %s SET SCHEMA %s; %s',
         release, tbl, staged, home, adopt);
@@ -358,12 +372,16 @@ BEGIN
 
     -- The keys come first, because a view's GROUP BY can rely on the primary key.
     PERFORM mgrepl.query_as(actor, concat_ws(';', parts, extras));
+
+    -- An ordinary table evaluates a new check for each row.
+    PERFORM mgrepl.query_as(CASE WHEN key IS NULL THEN owner ELSE actor END, checks);
     PERFORM mgrepl.query_as(a, s) FROM unnest(dependents.actors, dependents.statements) d (a, s);
     EXECUTE 'DROP TABLE ' || tbl;
 END $$;
 COMMENT ON FUNCTION mgrepl.convert_replace_one IS 'internal: replaces a table, keeping its properties';
 
--- "actor" runs the statements that contain the owner's expressions.  Null means the current user.
+-- "actor" runs all statements that contain the owner's expressions, unless it is null.  The rows have
+-- satisfied the foreign keys all along, and keys.c keeps the server from reading them again.
 CREATE FUNCTION mgrepl.convert_replace(tables regclass[], actor regrole) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -378,10 +396,10 @@ END $$;
 COMMENT ON FUNCTION mgrepl.convert_replace IS 'internal: replaces tables by their staged tables';
 
 CREATE FUNCTION mgrepl.convert_copy_all(tbl regclass) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET row_security = off AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-    EXECUTE format('INSERT INTO %s (%s) SELECT %2$s FROM %3$s',
-        mgrepl.convert_staged_name(tbl::text), mgrepl.stored_columns(tbl), tbl);
+    PERFORM mgrepl.convert_query(tbl, format('INSERT INTO %s (%s) SELECT %2$s FROM %3$s',
+        mgrepl.convert_staged_name(tbl::text), mgrepl.stored_columns(tbl), tbl));
 END $$;
 COMMENT ON FUNCTION mgrepl.convert_copy_all IS 'internal: fills the staged table of a locked one';
 
@@ -398,6 +416,7 @@ BEGIN
     -- The tables can change until they are locked, so the plan is made again afterwards.
     PERFORM mgrepl.convert_lock_all((mgrepl.convert_plan(tbl, key, cascade, NULL)).tables);
     p := mgrepl.convert_plan(tbl, key, cascade, 'ACCESS EXCLUSIVE');
+    PERFORM mgrepl.group_ddl_admit(p.tables);
     schemas := string_agg(s, ',') FROM mgrepl.convert_schemas(p.tables::text[]) s;
     PERFORM mgrepl.convert_stage(p.tables, p.keys, shards, colocate_with);
     PERFORM mgrepl.convert_warn(t), mgrepl.create_shards(t, shards) FROM unnest(p.tables) t;
@@ -523,4 +542,4 @@ REVOKE ALL ON FUNCTION mgrepl.query_as, mgrepl.refuse_conversion, mgrepl.check_p
     mgrepl.convert_colocation, mgrepl.create_shards, mgrepl.convert_send_constraints,
     mgrepl.convert_replace_one, mgrepl.convert_replace, mgrepl.convert_copy_all,
     mgrepl.convert_neighbors, mgrepl.convert_is_done, mgrepl.convert_remember, mgrepl.convert_successor,
-    mgrepl.convert_at_once, mgrepl.shard_table, mgrepl.unshard_table FROM PUBLIC;
+    mgrepl.convert_query, mgrepl.convert_at_once, mgrepl.shard_table, mgrepl.unshard_table FROM PUBLIC;

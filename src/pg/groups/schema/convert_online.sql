@@ -58,6 +58,7 @@ BEGIN
     PERFORM mgrepl.lock_groups();
     PERFORM mgrepl.group_ddl_drop_unused_objects();
     p := mgrepl.convert_plan(tbl, key, cascade, 'SHARE UPDATE EXCLUSIVE');
+    PERFORM mgrepl.group_ddl_admit(p.tables);
     PERFORM mgrepl.convert_lock(p.tables, 'EXCLUSIVE');
     SET LOCAL lock_timeout = '150ms';
     PERFORM mgrepl.convert_stage(p.tables, p.keys, shards, colocate_with);

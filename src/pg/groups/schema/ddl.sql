@@ -23,12 +23,10 @@ BEGIN
     PERFORM mgrepl.in_groups(nullif(sql, ''));
 END $$;
 
--- Groups evaluate an expression as the owner of all shards, so it must not read data or run SQL.
-CREATE FUNCTION mgrepl.group_ddl_check(tree text, random_ok boolean) RETURNS void LANGUAGE sql AS $$
-    SELECT mgrepl.group_ddl_refuse('a volatile or session-dependent expression in this statement',
-               'Use immutable functions. To fill a new column, add it without a default, '
-               'then set the default and update the rows.')
-    WHERE tree ~ '[{](NEXTVALUEEXPR|SQLVALUEFUNCTION)' OR EXISTS (
+-- Could an expression read data, run SQL, or depend on the session?
+CREATE FUNCTION mgrepl.group_ddl_is_impure(tree text, random_ok boolean) RETURNS boolean
+LANGUAGE sql AS $$
+    SELECT tree ~ '[{](NEXTVALUEEXPR|SQLVALUEFUNCTION)' OR EXISTS (
         SELECT FROM regexp_matches(tree, ':funcid ([0-9]+)', 'g') m
         JOIN pg_proc p ON p.oid = m[1]::oid
         WHERE provolatile <> 'i' AND p.oid NOT IN (SELECT castfunc FROM pg_cast WHERE oid < 16384)
@@ -37,11 +35,19 @@ CREATE FUNCTION mgrepl.group_ddl_check(tree text, random_ok boolean) RETURNS voi
                         AND proname ~ '^(random|gen_random_uuid|uuidv[47]|clock_timestamp)$')))
 $$;
 
+-- Groups evaluate an expression as the owner of all shards, so it must not read data or run SQL.
+CREATE FUNCTION mgrepl.group_ddl_check(tree text, random_ok boolean) RETURNS void LANGUAGE sql AS $$
+    SELECT mgrepl.group_ddl_refuse('a volatile or session-dependent expression in this statement',
+               'Use immutable functions. To fill a new column, add it without a default, '
+               'then set the default and update the rows.')
+    WHERE mgrepl.group_ddl_is_impure(tree, random_ok)
+$$;
+
 -- The parts of a table that matter to the groups, in the order of their creation.  A part with
 -- the same "key" needs no change.
 CREATE FUNCTION mgrepl.group_ddl_parts(tbl regclass) RETURNS jsonb LANGUAGE sql AS $$
     SELECT jsonb_agg(p ORDER BY rank, id) FROM (
-        SELECT 0 AS rank, 'TABLE' AS kind, oid AS id, relname AS name, '' AS key, NULL AS sql
+        SELECT 0 AS rank, 'TABLE' AS kind, oid AS id, relname AS name, '' AS key, relowner::text AS sql
         FROM pg_class WHERE oid = tbl
         UNION ALL
         SELECT 1, 'COLUMN', attnum, attname, attnum::text, format_type(atttypid, atttypmod)
@@ -149,6 +155,10 @@ BEGIN
     END LOOP;
     PERFORM mgrepl.group_ddl_send_objects_of(tbl, array_to_string(exprs[:][4:4], ' ')) WHERE script <> '';
     PERFORM mgrepl.group_ddl_send(script);
+
+    -- A new owner must be safe from the code of the others.
+    PERFORM mgrepl.group_ddl_admit('{}') FROM mgrepl.group_ddl_rows(before)
+    WHERE kind = 'TABLE' AND sql <> rel.relowner::text;
 
     -- DISABLE TRIGGER must not stop the copying, and shards follow OWNER TO.
     EXECUTE concat((SELECT prefix || format('ENABLE ALWAYS TRIGGER %I;', name)

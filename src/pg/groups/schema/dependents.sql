@@ -22,8 +22,26 @@ LANGUAGE sql STABLE ROWS 3 SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION mgrepl.convert_dependents IS 'internal: the rules and policies that use a table';
 
+-- Parsing a constant can run the checks of a domain inside it, so the owner must do that.
+CREATE FUNCTION mgrepl.convert_parsing_runs_code(trees text) RETURNS boolean
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+    SELECT EXISTS (SELECT FROM regexp_matches(trees, ':consttype ([0-9]+)', 'g') m
+        JOIN pg_type t ON t.oid = m[1]::oid JOIN pg_type e ON e.oid IN (t.oid, t.typelem)
+        WHERE e.oid >= 16384 AND e.typtype NOT IN ('b', 'e'))
+$$;
+COMMENT ON FUNCTION mgrepl.convert_parsing_runs_code IS 'internal: can a constant contain a domain?';
+
+CREATE FUNCTION mgrepl.convert_expressions(tbl regclass) RETURNS text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+    SELECT string_agg(tree, ' ') FROM (
+        SELECT concat(indexprs, indpred) FROM pg_index WHERE indrelid = tbl
+        UNION ALL SELECT conbin::text FROM pg_constraint WHERE conrelid = tbl
+        UNION ALL SELECT tgqual::text FROM pg_trigger WHERE tgrelid = tbl
+        UNION ALL SELECT concat(polqual, polwithcheck) FROM pg_policy WHERE polrelid = tbl) e (tree)
+$$;
+COMMENT ON FUNCTION mgrepl.convert_expressions IS 'internal: the expressions that a conversion parses';
+
 -- Returns the statements that define the dependents, and the role for query_as() to run each.
--- Parsing a constant can run the checks of a domain inside it, so the owner does that, not a superuser.
 CREATE FUNCTION mgrepl.convert_redefinitions(tbl regclass, always_as_owner boolean,
     OUT statements text[], OUT actors regrole[])
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
@@ -36,11 +54,8 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
             ELSE format('ALTER POLICY %I ON %s %s %s', polname, relation,
                 'USING (' || pg_get_expr(polqual, relation) || ')',
                 'WITH CHECK (' || pg_get_expr(polwithcheck, relation) || ')') END),
-        array_agg(CASE WHEN always_as_owner OR EXISTS (
-            SELECT FROM regexp_matches(concat(ev_qual, ev_action, polqual, polwithcheck),
-                                       ':consttype ([0-9]+)', 'g') m
-            JOIN pg_type t ON t.oid = m[1]::oid JOIN pg_type e ON e.oid IN (t.oid, t.typelem)
-            WHERE e.oid >= 16384 AND e.typtype NOT IN ('b', 'e')) THEN relowner::regrole END)
+        array_agg(CASE WHEN always_as_owner OR mgrepl.convert_parsing_runs_code(
+            concat(ev_qual, ev_action, polqual, polwithcheck)) THEN relowner::regrole END)
     FROM mgrepl.convert_dependents(tbl) JOIN pg_class c ON c.oid = relation
     LEFT JOIN pg_rewrite r ON (r.tableoid, r.oid) = (class, id)
     LEFT JOIN pg_policy p ON (p.tableoid, p.oid) = (class, id)
@@ -82,4 +97,5 @@ END $$;
 COMMENT ON FUNCTION mgrepl.convert_lock_all IS 'internal: locks tables and their dependents';
 
 REVOKE ALL ON FUNCTION mgrepl.convert_dependents, mgrepl.convert_redefinitions,
+    mgrepl.convert_parsing_runs_code, mgrepl.convert_expressions,
     mgrepl.convert_lock_order, mgrepl.convert_lock_one, mgrepl.convert_lock_all FROM PUBLIC;

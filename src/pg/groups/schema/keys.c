@@ -9,6 +9,7 @@
 
 #include "access/genam.h"
 #include "access/htup_details.h"
+#include "access/relation.h"
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
@@ -19,6 +20,7 @@
 #include "catalog/pg_trigger.h"
 #include "commands/tablecmds.h"
 #include "foreign/foreign.h"
+#include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
@@ -30,6 +32,7 @@
 #include "pg/groups/query.h"
 #include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
+#include "pg/writeset/ready.h"
 
 /* ---- catalog rows ---- */
 
@@ -274,6 +277,25 @@ add_unvalidated_key(Oid table, Constraint *key, const List *hidden, void (*run) 
 	}
 }
 
+/*
+ * Is a conversion adding the foreign keys of a table that it has just filled?  They have held all
+ * along.  A validation would plan a query of two owners' tables, and so call their functions.
+ */
+static bool
+is_replacement(Oid relid)
+{
+	Relation	table;
+	bool		is_new;
+
+	if ((!mgrepl_is_applier && mgrepl_map_forward_ddl) || !superuser() ||
+		!OidIsValid(get_namespace_oid(MG_CONVERSION_SCHEMA, true)))
+		return false;
+	table = relation_open(relid, AccessShareLock);
+	is_new = table->rd_createSubid != InvalidSubTransactionId;
+	relation_close(table, AccessShareLock);
+	return is_new;
+}
+
 /* ddl.c shards or refuses an ordinary table that comes to reference a sharded one. */
 static void
 alter_table(AlterTableStmt *stmt, Oid table, void (*run) (void *arg), void *arg)
@@ -292,7 +314,7 @@ alter_table(AlterTableStmt *stmt, Oid table, void (*run) (void *arg), void *arg)
 			continue;
 		referenced = RangeVarGetRelid(key->pktable, NoLock, true);
 		hidden = list_append_unique_oid(hidden, referenced);
-		key->skip_validation |= is_sharded(referenced);
+		key->skip_validation |= is_sharded(referenced) || is_replacement(table);
 		if (hides_table && !key->initially_valid && !MgIsNotEnforced(key))
 			unvalidated = key;
 	}

@@ -75,6 +75,19 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION mgrepl.move_scope IS 'internal: selects the rows that a step copies';
 
+-- Returns a query for the source's rows (t, k, r) that satisfy a condition, which is a template.
+CREATE FUNCTION mgrepl.move_rows_sql(m record, condition text) RETURNS text
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    RETURN (SELECT string_agg(format('SELECT %s AS t, k, r FROM %s q (k, r)', t.i,
+                CASE WHEN m.source IS NULL THEN format('mgrepl.convert_query(%L, %L)', t.name, query)
+                ELSE '(' || query || ')' END), ' UNION ALL ' ORDER BY t.i)
+        FROM unnest(m.tables) WITH ORDINALITY t (name, i),
+            mgrepl.move_sql(m, 'SELECT hash_array(ARRAY[%3$s]), concat(s.*) FROM %2$s s WHERE '
+                || condition, '', t.i::int) query);
+END $$;
+COMMENT ON FUNCTION mgrepl.move_rows_sql IS 'internal: the SQL that reads the source of a move';
+
 -- Locks the tables within 400 ms in total.  The holder of a later table may be waiting for an
 -- earlier one, so a conflict releases all, and that table is then locked first.
 CREATE FUNCTION mgrepl.move_lock_tables(tables regclass[], mode text) RETURNS void
@@ -213,8 +226,7 @@ BEGIN
                   FROM (SELECT 0 AS t, k, id::text AS r FROM %s WHERE %s UNION ALL %s) u) x
             GROUP BY b ORDER BY b %s$sql$,
             m.id, CASE WHEN m.cyclic THEN 'k' ELSE 't ROWS UNBOUNDED PRECEDING' END, m.log,
-            scope.of_log, mgrepl.move_sql(m, 'SELECT %1$s, hash_array(ARRAY[%3$s]), concat(s.*)
-                FROM %2$s s WHERE ' || scope.of_rows, ' UNION ALL '),
+            scope.of_log, mgrepl.move_rows_sql(m, scope.of_rows),
             CASE WHEN m.source IS NOT NULL THEN '; COMMIT AND CHAIN' END), false);
     END IF;
     BEGIN
@@ -277,10 +289,10 @@ BEGIN
         PERFORM mgrepl.group_query(m.target, format('WITH %s SELECT 1', mgrepl.move_sql(m,
             'd%1$s AS (DELETE FROM %2$s WHERE hash_array(ARRAY[%3$s])' || keys || ')', ',')), true);
         PERFORM mgrepl.move_apply(m, r[1], NULL) FROM mgrepl.move_query(m.source, format(
-            'WITH d AS (DELETE FROM %s WHERE %s AND k %s) SELECT json_agg(x) FROM (%s) x',
+            'WITH d AS (DELETE FROM %s WHERE %s AND k %s)
+            SELECT json_agg(x) FROM (SELECT t, r, 1 AS n FROM (%s) u) x',
             m.log, scope.of_log, keys,
-            mgrepl.move_sql(m, 'SELECT %1$s AS t, concat(s.*) AS r, 1 AS n FROM %2$s s
-                WHERE hash_array(ARRAY[%3$s])' || keys || ' AND ' || scope.of_rows, ' UNION ALL ')),
+            mgrepl.move_rows_sql(m, 'hash_array(ARRAY[%3$s])' || keys || ' AND ' || scope.of_rows)),
             true) r;
     END IF;
 END $$;
@@ -494,7 +506,7 @@ COMMENT ON FUNCTION mgrepl.move_begin IS 'internal: records a move';
 CREATE PROCEDURE mgrepl.move_shard(tbl regclass, shard integer, to_group text)
 LANGUAGE plpgsql AS $$
 DECLARE
-    m record;
+    m pg_catalog.record;
     pause integer;
 BEGIN
     COMMIT;
@@ -543,7 +555,7 @@ COMMENT ON FUNCTION mgrepl.move_choose IS 'internal: a move that evens out the g
 CREATE PROCEDURE mgrepl.rebalance(drain text DEFAULT NULL)
 LANGUAGE plpgsql AS $$
 DECLARE
-    m record;
+    m pg_catalog.record;
 BEGIN
     LOOP
         m := mgrepl.move_choose(drain);
@@ -584,4 +596,4 @@ REVOKE ALL ON ROUTINE mgrepl.move_sql, mgrepl.move_lock, mgrepl.move_start_log, 
     mgrepl.move_copy, mgrepl.move_backlog, mgrepl.move_catch_up, mgrepl.move_discard,
     mgrepl.move_step, mgrepl.move_begin, mgrepl.move_shard, mgrepl.move_choose, mgrepl.rebalance,
     mgrepl.move_query, mgrepl.move_scope, mgrepl.move_lock_tables, mgrepl.move_advance,
-    mgrepl.move_order FROM PUBLIC;
+    mgrepl.move_order, mgrepl.move_rows_sql FROM PUBLIC;

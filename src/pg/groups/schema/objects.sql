@@ -124,21 +124,54 @@ SET extra_float_digits = 3 AS $$
     WHERE NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (class, object, 'e'))
 $$;
 
--- Groups run a function or a domain's check as the owner of all shards.  That must not give its
--- author access to the tables of other roles.
-CREATE FUNCTION mgrepl.group_ddl_check_trust(class oid, object oid) RETURNS void LANGUAGE plpgsql AS $$
+-- Groups run all code as the owner of all shards.  That must not give its author access to the tables
+-- of other roles.  So a function, or a check that could read data, needs an owner with the privileges
+-- of the owners of all tables in the groups, and of the "newcomers".  Who runs the statement does not
+-- matter, because a superuser's statement can contain or call any role's code.
+CREATE FUNCTION mgrepl.group_ddl_check_author(class oid, object oid, newcomers regclass[])
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    author oid := owner FROM (
+        SELECT proowner FROM pg_proc WHERE (tableoid, oid) = (class, object)
+        UNION ALL SELECT typowner FROM pg_type WHERE (tableoid, oid) = (class, object)
+        UNION ALL SELECT relowner FROM pg_class WHERE (tableoid, oid) = (class, object)) o (owner);
+    other regclass := min(oid) FROM pg_class
+        WHERE NOT pg_has_role(author, relowner, 'USAGE') AND oid IN (
+            SELECT table_name FROM mgrepl.shards UNION TABLE mgrepl.reference_tables
+            UNION SELECT unnest(newcomers));
+    code text;
+    hint text;
 BEGIN
-    IF current_setting('is_superuser')::boolean THEN
+    IF other IS NULL THEN
         RETURN;
-    ELSIF EXISTS (SELECT FROM pg_proc p, pg_class t WHERE (p.tableoid, p.oid) = (class, object)
-        AND t.oid IN (SELECT table_name FROM mgrepl.shards UNION TABLE mgrepl.reference_tables)
-        AND NOT pg_has_role(proowner, relowner, 'USAGE')) THEN
-        RAISE 'permission denied to copy function % to the node groups', object::regprocedure
-            USING ERRCODE = '42501', HINT = 'Run the statement as a superuser.',
-            DETAIL = 'There it could access tables that its owner does not own.';
+    ELSIF class = 'pg_proc'::regclass THEN
+        code := 'function ' || object::regprocedure;
+        hint := 'Give the tables one owner, or review the function and make a superuser its owner.';
+    ELSE
+        code := min(pg_describe_object(tableoid, oid, 0)) FROM pg_constraint
+            WHERE object = CASE class WHEN 'pg_type'::regclass THEN contypid ELSE conrelid END
+                AND mgrepl.group_ddl_is_impure(conbin::text, false);
+        hint := 'Give the tables one owner, or use only immutable functions in the constraint.';
     END IF;
-    PERFORM mgrepl.group_ddl_check(conbin::text, false) FROM pg_constraint
-    WHERE class = 'pg_type'::regclass AND contypid = object;
+    IF code IS NOT NULL THEN
+        RAISE 'permission denied to copy % to the node groups', code USING ERRCODE = '42501',
+            DETAIL = format('There it could access table %s, which role %s does not own.',
+                other, author::regrole), HINT = hint;
+    END IF;
+END $$;
+
+-- Checks the code of tables that are about to enter the groups, and the code that is already there.
+CREATE FUNCTION mgrepl.group_ddl_admit(newcomers regclass[]) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    tables regclass[] := newcomers ||
+        ARRAY(SELECT table_name FROM mgrepl.shards UNION TABLE mgrepl.reference_tables);
+BEGIN
+    PERFORM mgrepl.group_ddl_check_author('pg_class'::regclass, conrelid, newcomers)
+    FROM pg_constraint
+    WHERE conrelid = ANY (tables) AND contype = 'c' AND mgrepl.group_ddl_is_impure(conbin::text, false);
+    PERFORM mgrepl.group_ddl_check_author(class, object, newcomers)
+    FROM mgrepl.group_ddl_needed(mgrepl.group_ddl_uses(tables))
+    WHERE mgrepl.group_ddl_object_sql(class, object) IS NOT NULL;
 END $$;
 
 CREATE FUNCTION mgrepl.group_ddl_send_objects(objects oid[]) RETURNS void LANGUAGE plpgsql AS $$
@@ -160,7 +193,7 @@ BEGIN
                 WHEN 'collation' THEN 'SELECT to_regcollation(%L)'
                 ELSE 'SELECT to_regtype(%L)' END,
                 o.identity, (SELECT prosrc FROM pg_proc WHERE oid = o.object)), false) r;
-            PERFORM mgrepl.group_ddl_check_trust(o.class, o.object);
+            PERFORM mgrepl.group_ddl_check_author(o.class, o.object, NULL);
             PERFORM mgrepl.group_query(target, format('%s; %s; COMMENT ON %s %s IS ''copied by mgrepl''',
                 mgrepl.schema_sql(o.schema), sql, o.type, o.identity), true);
         END LOOP;
@@ -228,7 +261,7 @@ BEGIN
         PERFORM mgrepl.group_ddl_lock();
         PERFORM mgrepl.group_ddl_refuse('changing a function of an extension')
         WHERE mgrepl.group_ddl_object_sql(class, id) IS NULL;
-        PERFORM mgrepl.group_ddl_check_trust(class, id);
+        PERFORM mgrepl.group_ddl_check_author(class, id, NULL);
         PERFORM mgrepl.group_ddl_send_objects(ARRAY[[class, id]]);
         PERFORM mgrepl.group_ddl_send(mgrepl.group_ddl_object_sql(class, id));
     END IF;

@@ -10,8 +10,9 @@ SET DateStyle = ISO SET IntervalStyle = postgres SET extra_float_digits = 3 AS $
 DECLARE
     batch text;
 BEGIN
-    FOR batch IN EXECUTE format('SELECT format(''%%L'', array_agg(t.*)) FROM %s t '
-        'GROUP BY (t.ctid::text::point)[0]::bigint / 16', tbl)
+    FOR batch IN SELECT r FROM mgrepl.convert_query(tbl, format(
+        'SELECT 0, format(''%%L'', array_agg(t.*)) FROM %s t '
+        'GROUP BY (t.ctid::text::point)[0]::bigint / 16', tbl))
     LOOP
         PERFORM mgrepl.group_query(group_name,
             format('INSERT INTO %s (%s) SELECT %2$s FROM unnest(%3$s::%1$s[])',
@@ -68,6 +69,7 @@ BEGIN
         'A reference table needs a primary key, and its unique keys must not be deferrable.')
     FROM pg_index WHERE indrelid = tbl
     HAVING (bool_or(indisprimary) AND bool_and(indimmediate)) IS NOT TRUE;
+    PERFORM mgrepl.group_ddl_admit(ARRAY[tbl]);
     PERFORM mgrepl.group_ddl_drop_unused_objects();
     PERFORM mgrepl.group_ddl_send_objects_of(tbl);
     PERFORM mgrepl.create_group_schema(tbl, name) FROM mgrepl.groups;
