@@ -21,7 +21,7 @@ delete local @ENV{qw(PGPORT PGDATA PGUSER)};
 
 END
 {
-	local $? = $?;
+	local $?;
 	system(qw(pg_ctl -s -m immediate stop -D), s{/postmaster.pid$}{}r)
 	  for $dir ? glob "$dir/*/postmaster.pid" : ();
 	print "---- $_\n", slurp_file($_) for $dir ? glob "$dir/*.log" : ();

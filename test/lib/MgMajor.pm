@@ -24,7 +24,7 @@ my $owner = $$;
 
 END
 {
-	local $? = $?;
+	local $?;
 	$haproxy->{run}->kill_kill if $haproxy && $$ == $owner;
 	system('pg_ctl', '-D', s{/postmaster.pid$}{}r, '-m', 'immediate', '-s', 'stop')
 	  for $dir && $$ == $owner ? glob "$dir/{*,*/*/new}/postmaster.pid" : ();

@@ -28,7 +28,7 @@ my $base = "http://127.0.0.1:$port";
 
 END
 {
-	local $? = $?;
+	local $?;
 	MgHttp::client()->delete($base) if $driver;
 	$driver->kill_kill if $driver;
 }

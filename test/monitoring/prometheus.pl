@@ -52,7 +52,7 @@ my $prometheus = IPC::Run::start(
 		"--web.listen-address=$server"
 	],
 	'<', '/dev/null', '>&', "$dir/prometheus.log");
-END { local $? = $?; $prometheus->kill_kill if $prometheus; }
+END { local $?; $prometheus->kill_kill if $prometheus; }
 
 # Returns the series that have a numeric value.
 sub query

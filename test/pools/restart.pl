@@ -55,7 +55,7 @@ for my $pool (keys %command)
 my $users = place('userlist.txt');
 append_to_file($users, qq{"app" ""\n});
 my %jobs;
-END { local $? = $?; chdir '/'; $_->{run}->kill_kill for values %jobs; }
+END { local $?; chdir '/'; $_->{run}->kill_kill for values %jobs; }
 
 my %bouncer_port = ('PgBouncer' => 6432, 'default PgBouncer' => 6433);
 for my $name (sort keys %bouncer_port)

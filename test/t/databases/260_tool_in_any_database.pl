@@ -110,7 +110,7 @@ pool_mode = transaction
 default_pool_size = 1
 INI
 my $pgbouncer = IPC::Run::start([ '/usr/sbin/pgbouncer', "$dir/pgbouncer.ini" ], '<', '/dev/null', '>&', "$dir/pgbouncer.log");
-END { local $? = $?; $pgbouncer->kill_kill if $pgbouncer; }
+END { local $?; $pgbouncer->kill_kill if $pgbouncer; }
 MgCluster::wait_for('PgBouncer', sub { IO::Socket::INET->new(PeerAddr => "127.0.0.1:$pool") });
 like(tool(@$_, '-d', 'crm', '-p', $pool), qr/\Aexit 0\n/, "$_->[0] through a pooler") for ['status'], [qw(check contacts)];
 is(settings_seen(), '0,off,optimistic,read committed', '... with the same settings');

@@ -19,7 +19,7 @@ delete local @ENV{qw(PGDATA PGUSER)};
 
 END
 {
-	local $? = $?;
+	local $?;
 	system('pg_ctl', '-D', s{/postmaster.pid$}{}r, '-m', 'immediate', '-s', 'stop')
 	  for $dir ? glob "$dir/*/postmaster.pid" : ();
 }

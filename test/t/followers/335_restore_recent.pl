@@ -31,7 +31,7 @@ sub stop_copy
 	return;
 }
 
-END { local $? = $?; stop_copy() if $dir; }
+END { local $?; stop_copy() if $dir; }
 
 sub restores
 {

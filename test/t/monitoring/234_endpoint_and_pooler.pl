@@ -61,7 +61,7 @@ pool_mode = transaction
 INI
 my $pgbouncer = IPC::Run::start([ '/usr/sbin/pgbouncer', "$dir/pgbouncer.ini" ],
 	'<', '/dev/null', '>&', "$dir/pgbouncer.log");
-END { local $? = $?; $pgbouncer->kill_kill if $pgbouncer; }
+END { local $?; $pgbouncer->kill_kill if $pgbouncer; }
 
 sub insert
 {

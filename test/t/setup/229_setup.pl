@@ -25,7 +25,7 @@ delete local @ENV{qw(PGHOST PGPORT PGDATABASE PGDATA PGUSER)};
 
 END
 {
-	local $? = $?;
+	local $?;
 	system('pg_ctl', '-D', s{/postmaster.pid$}{}r, '-m', 'immediate', '-s', 'stop')
 	  for $dir ? glob "$dir/*/postmaster.pid" : ();
 }

@@ -19,7 +19,7 @@ local @ENV{qw(PGHOST PGPORT PGDATABASE)} = ($sockets, $port, 'postgres');
 
 END
 {
-	local $? = $?;
+	local $?;
 	system('pg_ctl', '-D', s{/postmaster.pid$}{}r, '-m', 'immediate', '-s', 'stop')
 	  for $dir ? glob "$dir/*/postmaster.pid" : ();
 }

@@ -31,7 +31,7 @@ sub stop_all
 
 END
 {
-	local $? = $?;
+	local $?;
 	stop_all();
 	kill 'KILL', @relays;
 }

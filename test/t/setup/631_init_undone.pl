@@ -21,7 +21,7 @@ local @ENV{qw(PGHOST PGPORT PGDATABASE HOME)} = ($sockets, $port, 'postgres', $d
 
 END
 {
-	local $? = $?;
+	local $?;
 	system('pg_ctl', '-D', s{/postmaster.pid$}{}r, '-m', 'immediate', '-s', 'stop')
 	  for $dir ? glob "$dir/*/postmaster.pid $dir/volume/*/postmaster.pid" : ();
 	chmod 0700, "$dir/volume" if $dir;

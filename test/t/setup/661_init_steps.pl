@@ -31,7 +31,7 @@ sub crash
 
 END
 {
-	local $? = $?;
+	local $?;
 	crash();
 }
 

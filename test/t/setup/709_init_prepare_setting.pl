@@ -18,7 +18,7 @@ local @ENV{qw(PGHOST PGPORT)} = ($sockets, $port);
 
 END
 {
-	local $? = $?;
+	local $?;
 	system(qw(pg_ctl -s -m immediate stop -D), "$dir/a") if $dir && -e "$dir/a/postmaster.pid";
 }
 

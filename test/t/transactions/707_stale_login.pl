@@ -39,7 +39,7 @@ my @clients;
 
 END
 {
-	local $? = $?;
+	local $?;
 	$_->{run}->kill_kill for @clients;
 }
 
