@@ -155,6 +155,8 @@ mgrepl_capture_reset(void)
 	}
 	if (mgrepl_open.file > 0)
 		FileClose(mgrepl_open.file);
+	if (mgrepl_open.file_owner > 0)
+		FileClose(mgrepl_open.file_owner);
 	memset(&mgrepl_open, 0, sizeof(mgrepl_open));
 	MemoryContextReset(mgrepl_writeset_cxt);
 	mgrepl_relation_sweep();

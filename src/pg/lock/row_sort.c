@@ -11,6 +11,7 @@
 #include "catalog/pg_type.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
+#include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -19,6 +20,7 @@
 
 #include "pg/capture/relation.h"
 #include "pg/lock/row_sort.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/value.h"
 
 #define SORT_KEYS_MAX		(INDEX_MAX_KEYS + 2)
@@ -226,6 +228,35 @@ begin_sort(MgRowSort *sort)
 										work_mem, NULL, TUPLESORT_NONE);
 }
 
+static void
+put_input(MgRowSort *sort)
+{
+	tuplesort_puttupleslot(sort->tuples, ExecStoreVirtualTuple(sort->in));
+}
+
+static void
+perform(MgRowSort *sort)
+{
+	tuplesort_performsort(sort->tuples);
+}
+
+/* A standalone server does not sort these rows, so temp_file_limit must not fail the statement. */
+static void
+run_without_file_limit(void (*step) (MgRowSort *sort), MgRowSort *sort)
+{
+	if (temp_file_limit < 0)
+	{
+		step(sort);
+		return;
+	}
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		MG_RUN_ASSIGN(temp_file_limit, -1);
+		step(sort);
+	}
+	MG_END_RUN();
+}
+
 void
 mgrepl_row_sort_put(MgRowSort *sort, TupleTableSlot *row)
 {
@@ -247,7 +278,7 @@ mgrepl_row_sort_put(MgRowSort *sort, TupleTableSlot *row)
 
 	if (sort->tuples == NULL)
 		begin_sort(sort);
-	tuplesort_puttupleslot(sort->tuples, ExecStoreVirtualTuple(sort->in));
+	run_without_file_limit(put_input, sort);
 	if (target != NULL)
 		ExecClearTuple(target->row);
 }
@@ -255,7 +286,7 @@ mgrepl_row_sort_put(MgRowSort *sort, TupleTableSlot *row)
 void
 mgrepl_row_sort_perform(MgRowSort *sort)
 {
-	tuplesort_performsort(sort->tuples);
+	run_without_file_limit(perform, sort);
 }
 
 bool

@@ -126,8 +126,8 @@ add(uint32 barrier, uint32 storage)
 	}
 	else if (mgrepl_open.at.n_across == mgrepl_open.cap_across)
 	{
+		mgrepl_open.across = repalloc_huge(mgrepl_open.across, 2 * sizeof(MgAcross) * mgrepl_open.cap_across);
 		mgrepl_open.cap_across *= 2;
-		mgrepl_open.across = repalloc_huge(mgrepl_open.across, mgrepl_open.cap_across * sizeof(MgAcross));
 	}
 	mgrepl_open.across[mgrepl_open.at.n_across++] = (MgAcross) {{barrier, storage}, barrier};
 	mgrepl_open.chained = true;

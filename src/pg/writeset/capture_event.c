@@ -7,6 +7,8 @@
  */
 #include "postgres.h"
 
+#include <fcntl.h>
+
 #include "access/xact.h"
 #include "common/hashfn.h"
 #include "fmgr.h"
@@ -41,8 +43,10 @@ mgrepl_open_make_room(void **array, uint32 n, uint32 *cap, Size size)
 				 errmsg("the transaction changes too many rows"),
 				 errhint("Change fewer rows per transaction."),
 				 mgrepl_errfinal()));
+
+	/* The writeset outlives an error in a subtransaction, so a failure must change nothing. */
+	*array = repalloc_huge(*array, (Size) *cap * 2 * size);
 	*cap *= 2;
-	*array = repalloc_huge(*array, (Size) *cap * size);
 }
 
 static void
@@ -127,13 +131,32 @@ memory_max(void)
 	return Min((Size) mgrepl_capture_mem_kb * 1024, CAPTURE_MEM_BYTES_MAX);
 }
 
+/*
+ * The writeset has its own size limit, so it does not count against temp_file_limit.  PostgreSQL
+ * counts the writes through a temporary file's handle, which is therefore kept only to remove it.
+ */
+static void
+open_file(void)
+{
+	File		file;
+
+	if (mgrepl_open.file_owner <= 0)
+		mgrepl_open.file_owner = OpenTemporaryFile(true);
+	file = PathNameOpenFile(FilePathName(mgrepl_open.file_owner), O_RDWR | PG_BINARY);
+	if (file < 0)
+		ereport(ERROR,
+				(errcode_for_file_access(),
+				 errmsg("could not open file \"%s\": %m", FilePathName(mgrepl_open.file_owner))));
+	mgrepl_open.file = file;
+}
+
 static void
 spill(void)
 {
 	uint32		done = 0;
 
 	if (mgrepl_open.file <= 0)
-		mgrepl_open.file = OpenTemporaryFile(true);
+		open_file();
 
 	while (done < (uint32) mgrepl_open.buf.len)
 	{
@@ -151,18 +174,19 @@ spill(void)
 		done += n;
 	}
 	mgrepl_open.spilled += done;
+	resetStringInfo(&mgrepl_open.buf);
 
 	/* One huge row must not keep its memory for the rest of the transaction. */
 	if (mgrepl_open.buf.maxlen > 2 * memory_max() + SPILL_CHUNK_BYTES)
 	{
 		MemoryContext caller = MemoryContextSwitchTo(mgrepl_writeset_cxt);
+		StringInfoData small;
 
+		initStringInfo(&small);
 		pfree(mgrepl_open.buf.data);
-		initStringInfo(&mgrepl_open.buf);
+		mgrepl_open.buf = small;
 		MemoryContextSwitchTo(caller);
 	}
-	else
-		resetStringInfo(&mgrepl_open.buf);
 }
 
 /*

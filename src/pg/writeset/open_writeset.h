@@ -134,6 +134,7 @@ typedef struct MgOpenWriteset
 	StringInfoData buf;			/* events from byte `spilled` on */
 	uint64		spilled;
 	File		file;			/* 0: none */
+	File		file_owner;		/* another handle, which removes the file; 0: none */
 
 	mg_key	   *keys;
 	uint32		cap_keys;
