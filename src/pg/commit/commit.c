@@ -351,6 +351,15 @@ send_writeset(MgSlot *slot, uint64 len, bool is_prepared, bool notifies, MgUntil
 	return mgrepl_handover_wait(slot, until, MG_LOSS_RAISES);
 }
 
+static void
+leave_to_applier(void)
+{
+	mgrepl_bfabort_makes_way();
+	(void) mgrepl_handover_give_up(mgrepl_my_slot());
+	mgrepl_retry_xact_end(true);	/* its cursors WITH HOLD outlive the rollback */
+	mgrepl_make_way();
+}
+
 /*
  * It is certified, and an earlier transaction needs what it has locked, or the session
  * cannot prepare it: an applier does it in its place.
@@ -360,10 +369,7 @@ commit_by_applier(MgSlot *slot)
 {
 	uint64		seqno = slot->seqno;
 
-	mgrepl_bfabort_makes_way();
-	(void) mgrepl_handover_give_up(slot);
-	mgrepl_retry_xact_end(true);	/* its cursors WITH HOLD outlive the rollback */
-	mgrepl_make_way();
+	mgrepl_handover_finish_passed(leave_to_applier);
 	mgrepl_durability_wait_for_applier(seqno);
 }
 
@@ -402,11 +408,9 @@ prepare_and_pass_turn(void)
 
 /* An empty transaction takes its place, whose commit waits for durability. */
 static void
-prepare_in_turn(const List *surplus_locks)
+prepare_in_turn(void)
 {
-	mgrepl_prepared_locks_release(surplus_locks);
 	mgrepl_make_way_by(prepare_and_pass_turn, mgrepl_prepared_locks_include);
-	mgrepl_handover_unwatch();	/* PG_END_TRY has restored the callback */
 }
 
 static void
@@ -516,7 +520,10 @@ pre_commit(void)
 		mgrepl_notify_at_turn();
 	enter_turn(seqno, seqno, notifies || mgrepl_capture_has_statements());
 	if (is_prepared)
-		prepare_in_turn(surplus_locks);
+	{
+		mgrepl_prepared_locks_release(surplus_locks);
+		mgrepl_handover_finish_passed(prepare_in_turn);
+	}
 }
 
 /*

@@ -207,6 +207,38 @@ start_connection(const MgRemote *remote)
 	return PQconnectStartParams(keywords, values, false);
 }
 
+/*
+ * WaitLatchOrSocket(), but it returns 0 if it lacks memory.  After COMMIT was sent, that error
+ * would tell the client of a rollback, or would cause a PANIC.
+ */
+static int
+wait_for_socket(PGconn *conn, int events, long timeout_ms)
+{
+	ResourceOwner owner = CurrentResourceOwner;
+	MemoryContext caller = CurrentMemoryContext;
+	uint32		held = InterruptHoldoffCount;
+	volatile int ready = 0;
+
+	/* From version 17 on, the wait is a resource, which an ending transaction cannot own. */
+	CurrentResourceOwner = NULL;
+	PG_TRY();
+	{
+		ready = WaitLatchOrSocket(MyLatch, events, PQsocket(conn), timeout_ms, MgWaitEvent(ANSWER));
+	}
+	PG_CATCH();
+	{
+		CurrentResourceOwner = owner;
+		MemoryContextSwitchTo(caller);
+		if (geterrcode() != ERRCODE_OUT_OF_MEMORY)
+			PG_RE_THROW();
+		FlushErrorState();
+		InterruptHoldoffCount = held;
+	}
+	PG_END_TRY();
+	CurrentResourceOwner = owner;
+	return ready;
+}
+
 /* Returns false at the earlier of the two times.  A held interrupt brings *deadline_ms forward. */
 static bool
 await_socket(PGconn *conn, int events, int64 until_ms, int64 *deadline_ms)
@@ -216,7 +248,6 @@ await_socket(PGconn *conn, int events, int64 until_ms, int64 *deadline_ms)
 
 	for (;;)
 	{
-		ResourceOwner owner = CurrentResourceOwner;
 		int64		left_ms;
 		int			ready;
 
@@ -224,16 +255,11 @@ await_socket(PGconn *conn, int events, int64 until_ms, int64 *deadline_ms)
 		if (QueryCancelPending || ProcDiePending)
 			*deadline_ms = Min(*deadline_ms, now_ms() + INTERRUPTED_MS);
 		left_ms = Min(until_ms, *deadline_ms) - now_ms();
-
-		/* From version 17 on, the wait is a resource, which an ending transaction cannot own. */
-		CurrentResourceOwner = NULL;
-		ready = WaitLatchOrSocket(MyLatch, events | WL_LATCH_SET | WL_TIMEOUT | death,
-								  PQsocket(conn), Max(left_ms, 0), MgWaitEvent(ANSWER));
-		CurrentResourceOwner = owner;
+		ready = wait_for_socket(conn, events | WL_LATCH_SET | WL_TIMEOUT | death, Max(left_ms, 0));
 		if (ready & events)
 			return true;
 		ResetLatch(MyLatch);
-		if (ready & WL_POSTMASTER_DEATH)
+		if (ready == 0 || (ready & WL_POSTMASTER_DEATH) != 0)
 			*deadline_ms = now_ms();
 		if (left_ms <= 0)
 			return false;

@@ -15,6 +15,7 @@
 
 #include "access/transam.h"
 #include "access/xact.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/lmgr.h"
@@ -55,11 +56,15 @@
 /* A node and its waiting sessions need this long, beyond the suspect timeout, to see a partition. */
 #define NOTICE_MS	300
 
+/* How much of an error's message is quoted in the report of the outcome */
+#define QUOTED_BYTES	512
+
 static const MgFate *fate = NULL;	/* of what was handed over last */
 static bool is_withheld = false;	/* it was given up at once, because the node is closed */
 
 static void on_error_in_flight(void *arg);
 static ErrorContextCallback in_flight = {.callback = on_error_in_flight};
+static MemoryContext report_context = NULL;
 
 static uint32 hold_limit_ms;	/* of the writeset that was submitted last */
 
@@ -193,6 +198,51 @@ stop_waiting(MgSlot *slot, const char *why)
 }
 
 /*
+ * Returns the message of the error that is being raised, or NULL for a lesser report.
+ *
+ * The error may be a lack of memory, so the copy goes into a context that has its block already.
+ * If the copy does not fit, the resulting short error comes here in its place.
+ */
+static const char *
+current_error_message(void)
+{
+	MemoryContext caller;
+	ErrorData  *error;
+
+	MemoryContextReset(report_context);
+	caller = MemoryContextSwitchTo(report_context);
+	error = CopyErrorData();
+	MemoryContextSwitchTo(caller);
+	if (error->elevel < ERROR)
+		return NULL;
+	if (error->message == NULL)
+		return "";
+
+	/* The new report must fit into the block that ErrorContext keeps. */
+	error->message[pg_mbcliplen(error->message, (int) strlen(error->message), QUOTED_BYTES)] = '\0';
+	return error->message;
+}
+
+/* Replaces the error that is being raised by the outcome of a transaction that was given up. */
+static void
+report_outcome(bool is_replayed, uint64 seqno, const char *message)
+{
+	errcode(ERRCODE_TRANSACTION_RESOLUTION_UNKNOWN);
+	if (is_replayed && !is_confirmed(seqno))
+	{
+		errmsg(REPLAYED_MESSAGE, fate->done, (unsigned long long) seqno);
+		errdetail("The following error occurred after certification: \"%s\".", message);
+		errhint(REPLAYED_HINT);
+	}
+	else
+	{
+		errmsg(UNKNOWN_MESSAGE, "the session failed while the transaction was in flight");
+		errdetail("%s The session failed with: \"%s\".", fate->open, message);
+		errhint(UNKNOWN_HINT);
+	}
+}
+
+/*
  * Called for every message of this process between the hand-over and the end of
  * the transaction, before an error of it unwinds anything.
  */
@@ -200,45 +250,48 @@ static void
 on_error_in_flight(void *arg)
 {
 	MgSlot	   *slot = mgrepl_my_slot();
-	uint64		seqno;
 	const mg_trx_edge *edge;
-	ErrorData  *error;
-	MemoryContext caller;
+	const char *message;
 
 	if (!mg_trx_holds_locks(mgrepl_slot_state(slot)))
 		return;					/* it has been given up, and this is what its client is told */
-	caller = MemoryContextSwitchTo(TopTransactionContext != NULL ? TopTransactionContext : TopMemoryContext);
-	error = CopyErrorData();
-	MemoryContextSwitchTo(caller);
-	if (error->elevel < ERROR)
-	{
-		FreeErrorData(error);
+	if ((message = current_error_message()) == NULL)
 		return;
-	}
 	edge = mgrepl_handover_give_up(slot);
-	seqno = slot->seqno;
-	if (fate == NULL)
-		edge = NULL;			/* the error is the truth */
-	if (edge != NULL && edge->told == MG_TOLD_REPLAYED && !is_confirmed(seqno))
-	{
-		errcode(ERRCODE_TRANSACTION_RESOLUTION_UNKNOWN);
-		errmsg(REPLAYED_MESSAGE, fate->done, (unsigned long long) seqno);
-		errdetail("The following error occurred after certification: \"%s\".", error->message);
-		errhint(REPLAYED_HINT);
-	}
-	else if (edge != NULL && (edge->told == MG_TOLD_UNKNOWN || edge->told == MG_TOLD_REPLAYED))
-	{
-		errcode(ERRCODE_TRANSACTION_RESOLUTION_UNKNOWN);
-		errmsg(UNKNOWN_MESSAGE, "the session failed while the transaction was in flight");
-		errdetail("%s The session failed with: \"%s\".", fate->open, error->message);
-		errhint(UNKNOWN_HINT);
-	}
-	/* The copy goes with its context. */
+	if (fate == NULL || edge == NULL)
+		return;					/* the error is the truth */
+	if (edge->told == MG_TOLD_REPLAYED || edge->told == MG_TOLD_UNKNOWN)
+		report_outcome(edge->told == MG_TOLD_REPLAYED, slot->seqno, message);
+}
+
+/* While the slot has the transaction, on_error_in_flight() runs next and reports the outcome. */
+static void
+on_error_after_pass(void *arg)
+{
+	const char *message;
+
+	if (!mg_trx_holds_locks(mgrepl_slot_state(mgrepl_my_slot())) &&
+		(message = current_error_message()) != NULL)
+		report_outcome(true, *(const uint64 *) arg, message);
+}
+
+void
+mgrepl_handover_finish_passed(void (*finish) (void))
+{
+	uint64		seqno = mgrepl_my_slot()->seqno;
+	ErrorContextCallback callback = {error_context_stack, on_error_after_pass, &seqno};
+
+	error_context_stack = &callback;
+	finish();
+	error_context_stack = callback.previous;
 }
 
 void
 mgrepl_handover_watch(void)
 {
+	if (report_context == NULL)
+		report_context = AllocSetContextCreate(TopMemoryContext, "mgrepl outcome",
+											   ALLOCSET_DEFAULT_SIZES);
 	in_flight.previous = error_context_stack;
 	error_context_stack = &in_flight;
 }

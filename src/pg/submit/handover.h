@@ -68,6 +68,12 @@ extern uint64 mgrepl_handover_wait(MgSlot *slot, MgUntil until, MgOnLoss on_loss
  */
 extern const mg_trx_edge *mgrepl_handover_give_up(MgSlot *slot);
 
+/*
+ * Calls a function that ends the local transaction of a writeset that has passed.  Any error in it
+ * becomes 08007, even after the slot has been released.
+ */
+extern void mgrepl_handover_finish_passed(void (*finish) (void));
+
 /* It has passed, and this session has given it up: its client is told nothing before that is visible here. */
 extern void mgrepl_handover_wait_for_applier(uint64 seqno);
 
