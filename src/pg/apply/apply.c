@@ -135,6 +135,7 @@ take_search_path(MgOpenTable *t, const char *search_path)
 		mgrepl_table_leave();
 	if (table->search_path != NULL)
 		pfree(table->search_path);
+	table->search_path = NULL;	/* in case the allocation fails */
 	table->search_path = MemoryContextStrdup(TopMemoryContext, search_path);
 }
 

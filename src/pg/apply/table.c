@@ -127,8 +127,8 @@ mgrepl_tables_init(void)
 
 	ctl.keysize = sizeof(MgTableName);
 	ctl.entrysize = sizeof(MgTable);
+	create_sources();			/* first, so that a failure leaves "tables" unset */
 	tables = hash_create("mgrepl tables to apply to", 128, &ctl, HASH_ELEM | HASH_BLOBS);
-	create_sources();
 
 	CacheRegisterRelcacheCallback(on_relcache_change, (Datum) 0);
 	CacheRegisterSyscacheCallback(NAMESPACEOID, on_schema_change, (Datum) 0);

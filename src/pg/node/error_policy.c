@@ -139,6 +139,11 @@ mgrepl_error_class(const ErrorData *error)
 		case ERRCODE_SYSTEM_ERROR:
 			return MG_ERROR_RESOURCE;
 		default:
-			return mgrepl_error_blames_machine(error) ? MG_ERROR_MACHINE : MG_ERROR_PERMANENT;
+			break;
 	}
+
+	/* Regular expressions, ICU and libxml report a failed allocation with other SQLSTATEs. */
+	if (error->saved_errno == ENOMEM)
+		return MG_ERROR_RESOURCE;
+	return mgrepl_error_blames_machine(error) ? MG_ERROR_MACHINE : MG_ERROR_PERMANENT;
 }

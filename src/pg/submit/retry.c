@@ -401,11 +401,10 @@ note(Portal portal)
 
 	if (!can_note(portal))
 		return;
-	if (noted_cxt == NULL)
-	{
-		noted_cxt = AllocSetContextCreate(TopMemoryContext, "mgrepl statement", ALLOCSET_SMALL_SIZES);
+	if (plan_cxt == NULL)
 		plan_cxt = AllocSetContextCreate(TopMemoryContext, "mgrepl statement again", ALLOCSET_SMALL_SIZES);
-	}
+	if (noted_cxt == NULL)
+		noted_cxt = AllocSetContextCreate(TopMemoryContext, "mgrepl statement", ALLOCSET_SMALL_SIZES);
 	MemoryContextReset(noted_cxt);
 	caller = MemoryContextSwitchTo(noted_cxt);
 	noted.text = pstrdup(portal->sourceText);

@@ -47,8 +47,17 @@ mgrepl_set_session(const char *name, const char *value)
 bool
 mgrepl_set_session_as(Oid role, const char *name, const char *value, int elevel)
 {
-	return set_config_option_ext(name, value, superuser_arg(role) ? PGC_SUSET : PGC_USERSET,
-								 PGC_S_SESSION, role, GUC_ACTION_SET, true, elevel, false) != 0;
+	GucContext	context = superuser_arg(role) ? PGC_SUSET : PGC_USERSET;
+
+	errno = 0;
+	if (set_config_option_ext(name, value, context, PGC_S_SESSION, role, GUC_ACTION_SET, true,
+							  elevel, false) != 0)
+		return true;
+
+	/* The caller would take the value for invalid, and continue without it. */
+	if (errno == ENOMEM)
+		ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
+	return false;
 }
 
 void

@@ -103,18 +103,18 @@ static const MgSetting applier[] = {
 };
 
 /* The context PGC_SIGHUP allows every setting that can change in a running process. */
-static void
+static bool
 override(const char *name, const char *value, int elevel)
 {
 	if (MyBgworkerEntry == NULL)
 		elog(ERROR, "cannot override \"%s\" outside a background worker", name);
-	(void) set_config_option(name, value, PGC_SIGHUP, PGC_S_OVERRIDE, GUC_ACTION_SET, true, elevel, false);
+	return set_config_option(name, value, PGC_SIGHUP, PGC_S_OVERRIDE, GUC_ACTION_SET, true, elevel, false) != 0;
 }
 
 void
 mgrepl_session_override(const char *name, const char *value)
 {
-	override(name, value, ERROR);
+	(void) override(name, value, ERROR);
 }
 
 static void
@@ -131,7 +131,11 @@ mgrepl_session_reset_path(const char *value)
 	for (int i = 0; i < lengthof(own) && value == NULL; i++)
 		if (strcmp(own[i].name, "search_path") == 0)
 			value = own[i].value;
-	override("search_path", value, WARNING);
+
+	/* The caller cannot handle an error, and the worker must not continue with another path. */
+	errno = 0;
+	if (!override("search_path", value, WARNING) && errno == ENOMEM)
+		ereport(FATAL, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
 }
 
 void

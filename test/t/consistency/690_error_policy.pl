@@ -23,6 +23,7 @@ my @errors = (
 	(map { [ IN_USE    => $_ ] } qw(55006 25006)),
 	(map { [ PERMANENT => $_ ] } qw(22012 23505 42501 42883 54000 55000 0A000 XX000 XX001 XX002)),
 	(map { [ PERMANENT => $_, '.funcname = "exec_stmt_raise"' ] } qw(40001 53100 57014 F0000)),
+	(map { [ RESOURCE  => $_, '.saved_errno = ENOMEM' ] } qw(2201B XX000)),
 	[ CANCELED    => '57014' ],
 	[ DISK_FULL   => '53100' ],
 	[ MACHINE     => 'F0000' ],
