@@ -19,6 +19,7 @@
 #include "bgworkers/worker.h"
 #include "host/os/memory.h"
 #include "pg/apply/apply.h"
+#include "pg/condition/memory.h"
 #include "pg/conflict/readers.h"
 #include "pg/conflict/standstill.h"
 #include "pg/ddl/reconcile/pending.h"
@@ -251,12 +252,14 @@ mgrepl_applying_roll_back(void)
 	if (mgrepl_error_is_from_raise(error))
 		error->sqlerrcode = ERRCODE_RAISE_EXCEPTION;	/* the origin must not trust its SQLSTATE */
 	blame_environment(error);
+	mgrepl_memory_on_message(error);
 	mgrepl_applying_unwatch();
 	QueryCancelPending = false;
 	mgrepl_apply_transaction_end(false);
 	AbortCurrentTransaction();
 	mgrepl_order_stop_waiting(mgrepl_applier);
 	MemoryContextSwitchTo(caller);
+	errno = 0;					/* an old ENOMEM must not excuse the next attempt's error */
 	return error;
 }
 

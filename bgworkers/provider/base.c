@@ -110,12 +110,15 @@ mgrepl_provider_wait(MgCondition condition, const char *what, const char *reason
 		proc_exit(1);
 }
 
-/* The same, where the caller tries again afterwards. */
+/* The same, where the caller tries again afterwards.  errno must be that of the failure. */
 void
 mgrepl_provider_wait_for_remedy(MgCondition condition, const char *what, const char *reason, const char *hint)
 {
-	char	   *text = psprintf("%s This node retries every second.", hint);
+	char	   *text;
 
+	if (errno == ENOMEM)
+		mg_out_of_memory(0);	/* the hint would mislead */
+	text = psprintf("%s This node retries every second.", hint);
 	mgrepl_provider_wait(condition, what, reason, text);
 	pfree(text);
 }

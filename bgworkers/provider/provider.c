@@ -67,6 +67,8 @@
 #include "host/os/memory.h"
 #include "host/os/statefile.h"
 #include "host/os/syscalls.h"
+#include "host/os/thread_memory.h"
+#include "pg/condition/memory.h"
 #include "pg/config/follow.h"
 #include "pg/identity/log_volume.h"
 #include "pg/node/counters.h"
@@ -114,12 +116,16 @@ shutdown_handler(SIGNAL_ARGS)
 
 /* ---------------------------------------------------------------- life, loop */
 
-/* Whoever still waits for this process will not get an answer any more. */
+/*
+ * Whoever still waits for this process will not get an answer any more.  Memory may be short, so
+ * the other processes must be told before anything is allocated.
+ */
 static void
 at_exit(int code, Datum arg)
 {
 	MgShared   *s = mgrepl_shared;
 
+	LWLockReleaseAll();			/* an error can have left status_lock held */
 	SpinLockAcquire(&s->monitor.mutex);
 	s->provider_procno = -1;
 	SpinLockRelease(&s->monitor.mutex);
@@ -135,6 +141,11 @@ at_exit(int code, Datum arg)
 	mgrepl_me.asked = pg_atomic_read_u32(&s->command.stage) == 1;
 	if (mgrepl_me.asked)
 		mgrepl_provider_answer(false, "the provider process has ended", "See the server log.");
+	if (mg_thread_memory_has_failed())
+	{
+		mgrepl_memory_note_shortage();
+		ereport(LOG, (errmsg("mgrepl: a thread of the provider has run out of memory")));
+	}
 }
 
 static void
@@ -666,6 +677,7 @@ mgrepl_provider_main(Datum arg)
 	mgrepl_worker_connect_provider();
 	pqsignal(SIGTERM, shutdown_handler);
 	before_shmem_exit(at_exit, 0);
+	mgrepl_memory_guard_provider();
 
 	require_system_calls();
 	mgrepl_pool_require_threads();
@@ -728,6 +740,7 @@ mgrepl_provider_main(Datum arg)
 		int64		began = mg_clock_monotonic_us();
 
 		ResetLatch(MyLatch);
+		mg_thread_memory_check();
 		QueryCancelPending = false;	/* there is no query */
 		if (mgrepl_worker_interrupts())
 			mgrepl_provider_reload_keys();
@@ -816,6 +829,7 @@ mgrepl_provider_main(Datum arg)
 
 	mgrepl_provider_settle_position();
 	mgrepl_provider_note_reached(true);
+	mg_thread_memory_check();
 	mg_transport_close(mgrepl_me.transport);
 	mg_log_close(mgrepl_me.log);
 	ereport(LOG, (errmsg("mgrepl provider: ended")));

@@ -181,8 +181,9 @@ mgrepl_provider_finish_replacement(uint32 slot_no, bool passed)
 void
 mgrepl_provider_forget_replacements(void)
 {
-	for (uint32 i = 0; i < mgrepl_shared->n_slots; i++)
-		reservation_of(i)->replacement = 0;
+	/* This also runs when the provider exits for lack of memory. */
+	for (uint32 i = 0; state.of_slot != NULL && i < mgrepl_shared->n_slots; i++)
+		state.of_slot[i].replacement = 0;
 	pg_atomic_write_u32(&mgrepl_shared->some_release, 1);
 }
 

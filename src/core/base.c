@@ -48,10 +48,25 @@ mg_status_name(mg_status status)
 	return "unknown status";	/* a number from elsewhere */
 }
 
+volatile bool mg_assertion_has_failed = false;
+
 void
 mg_assert_failed(const char *what, const char *file, int line)
 {
+	mg_assertion_has_failed = true;
 	fprintf(stderr, "mgrepl: assertion failed: %s (%s:%d)\n", what, file, line);
+	fflush(stderr);
+	abort();
+}
+
+void		(*mg_out_of_memory_handler) (size_t bytes) = NULL;
+
+void
+mg_out_of_memory(size_t bytes)
+{
+	if (mg_out_of_memory_handler != NULL)
+		mg_out_of_memory_handler(bytes);
+	fprintf(stderr, "mgrepl: out of memory\n");
 	fflush(stderr);
 	abort();
 }
@@ -61,7 +76,8 @@ mg_alloc(size_t bytes)
 {
 	void	   *p = calloc(1, bytes > 0 ? bytes : 1);
 
-	MG_ASSERT(p != NULL);
+	if (p == NULL)
+		mg_out_of_memory(bytes);
 	return p;
 }
 
@@ -69,7 +85,8 @@ void *
 mg_realloc(void *p, size_t bytes)
 {
 	p = realloc(p, bytes > 0 ? bytes : 1);
-	MG_ASSERT(p != NULL);
+	if (p == NULL)
+		mg_out_of_memory(bytes);
 	return p;
 }
 

@@ -92,7 +92,19 @@ extern void mg_assert_failed(const char *what, const char *file, int line)
 
 #define MG_MUST_USE __attribute__((warn_unused_result))
 
-/* calloc and realloc that abort on exhaustion: the core has no half-way.  Never NULL, 0 bytes included. */
+/* Set by mg_assert_failed(), so that a handler of SIGABRT can recognize a bug. */
+extern volatile bool mg_assertion_has_failed;
+
+/*
+ * Reports a failed allocation; "bytes" is 0 if its size is unknown.  It calls the handler, which
+ * must not return, or aborts if there is none.  The object that needed the memory is unusable
+ * afterwards, except for an mg_buf, which is unchanged.  Helper threads must not allocate with the
+ * functions below, because the handler need not be thread-safe.
+ */
+extern void mg_out_of_memory(size_t bytes) __attribute__((noreturn, cold));
+extern void (*mg_out_of_memory_handler) (size_t bytes);
+
+/* calloc and realloc that call mg_out_of_memory().  Never NULL, 0 bytes included. */
 extern void *mg_alloc(size_t bytes);			/* zeroed */
 extern void *mg_realloc(void *p, size_t bytes);
 extern void mg_free(void *p);

@@ -22,6 +22,7 @@
 #include "pg/capture/new_uuids.h"
 #include "pg/commit/commit.h"
 #include "pg/commit/prepared.h"
+#include "pg/condition/memory.h"
 #include "pg/config/files.h"
 #include "pg/config/follow.h"
 #include "pg/config/hba.h"
@@ -95,6 +96,7 @@ void
 _PG_init(void)
 {
 	mgrepl_internals_check_release();
+	mgrepl_memory_install();
 	mgrepl_config_save_command_line();
 
 	/* A session has loaded the library, at its start or for a function of the extension. */

@@ -489,16 +489,22 @@ mg_conninfo(const char *const *pairs)
 	char	   *text = NULL;
 	size_t		len;
 	FILE	   *to = open_memstream(&text, &len);
+	bool		is_whole = true;
 
-	MG_ASSERT(to != NULL);		/* memory: as mg_alloc */
+	if (to == NULL)
+		mg_out_of_memory(0);
 	for (const char *before = ""; pairs[0] != NULL; before = " ", pairs += 2)
 	{
-		(void) fprintf(to, "%s%s='", before, pairs[0]);
+		is_whole &= fprintf(to, "%s%s='", before, pairs[0]) >= 0;
 		for (const char *c = pairs[1]; *c != '\0'; c++)
-			(void) fprintf(to, *c == '\'' || *c == '\\' ? "\\%c" : "%c", *c);
-		(void) fputc('\'', to);
+			is_whole &= fprintf(to, *c == '\'' || *c == '\\' ? "\\%c" : "%c", *c) >= 0;
+		is_whole &= fputc('\'', to) != EOF;
 	}
-	(void) fclose(to);
+	if (fclose(to) != 0 || !is_whole || text == NULL)
+	{
+		free(text);
+		mg_out_of_memory(0);
+	}
 	return text;
 }
 
@@ -525,7 +531,9 @@ mg_donor_conninfo(PGconn *conn, const char *application)
 	PQconninfoOption *options = PQconninfo(conn);
 	char	   *text;
 
-	for (PQconninfoOption *o = options; o != NULL && o->keyword != NULL && n < 2 * OPTIONS_MAX; o++)
+	if (options == NULL)
+		mg_out_of_memory(0);	/* the result would lack options such as sslmode */
+	for (PQconninfoOption *o = options; o->keyword != NULL && n < 2 * OPTIONS_MAX; o++)
 	{
 		bool		address = strcmp(o->keyword, "hostaddr") == 0 && o->val != NULL && o->val[0] != '\0';
 

@@ -33,6 +33,7 @@ use MgDisasters;
 use MgHttp;
 use MgLibpq;
 use MgLogs;
+use MgMemory;
 use MgNetns ();
 use MgPrivileges;
 use MgProcesses;
@@ -274,6 +275,28 @@ sub _fill_disk
 	MgLogs::expect(qr/No space left on device/);
 	run_log([ 'fallocate', '-l', ($free - $left_kb) . 'KiB', $filler ]) if $free > $left_kb;
 	return sub { unlink $filler };
+}
+
+# The provider and the appliers get no more memory, also after they restart.
+sub _exhaust_memory
+{
+	my ($op, $i) = @_;
+	my $pid = $op->postmaster($i) or return;
+	my @rules = map { MgMemory::fail(pid => $pid, title => "mgrepl $_", lasting => 1) }
+	  qw(provider applier);
+
+	return sub { $_->lift for @rules };
+}
+
+# One allocation fails in the provider, and one in an applier.
+sub _fail_allocation
+{
+	my ($op, $i) = @_;
+	my $pid = $op->postmaster($i) or return;
+	my @rules = map { MgMemory::fail(pid => $pid, title => "mgrepl $_", nth => 1 + int rand 50) }
+	  qw(provider applier);
+
+	return sub { $_->lift for @rules };
 }
 
 # As systemd's RemoveIPC does when the server's user logs out.  Only a restart helps.
@@ -627,6 +650,8 @@ our %all = (
 	  { raises => [qw(commits_blocked lagging)], cause => _suspend(qr/mgrepl applier/) },
 	long_apply => { alone => 1, raises => ['long_apply'], cause => \&_apply_long },
 	removed_memory => { serving => 1, cause => \&_remove_shared_memory },
+	no_memory => { serving => 1, raises => ['out_of_memory'], cause => \&_exhaust_memory },
+	failed_allocation => { cause => \&_fail_allocation },
 	too_many_clients =>
 	  { serving => 1, raises => ['connections_full'], cause => \&_fill_connections },
 	old_snapshot => { alone => 1, raises => ['xid_age'], cause => _forget_snapshot(1_500_000_000) },

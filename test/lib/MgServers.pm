@@ -11,6 +11,7 @@ use parent qw(MgCluster);
 
 use Carp;
 use IPC::Run;
+use MgMemory;
 use MgPower;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -21,8 +22,10 @@ sub dir { my ($self, $i) = @_; return $self->node($i)->data_dir; }
 # The start of each command line.  It drops the privileges that the test has under MgNetns.
 sub _on_machine
 {
+	my %environment = MgMemory::environment(MgPower::library());
+
 	return ($ENV{MG_INSIDE} ? qw(setpriv --ambient-caps=-all --inh-caps=-all) : (),
-		'env', 'LD_PRELOAD=' . MgPower::library());
+		'env', map { "$_=$environment{$_}" } sort keys %environment);
 }
 
 # ---- servers ----

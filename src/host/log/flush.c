@@ -319,8 +319,13 @@ mg_log_flusher_start(mg_log *log)
 	/* A new thread inherits the mask: no signal of PostgreSQL's ever lands in it. */
 	sigfillset(&all);
 	pthread_sigmask(SIG_SETMASK, &all, &before);
+	errno = 0;
 	rc = pthread_create(&log->thread, NULL, flusher_main, log);
 	pthread_sigmask(SIG_SETMASK, &before, NULL);
+
+	/* The result is EAGAIN also if there is no memory for the stack.  The log is not to blame. */
+	if (rc != 0 && errno == ENOMEM)
+		mg_out_of_memory(0);
 	log->thread_started = rc == 0;
 	if (rc == 0)
 		(void) pthread_setname_np(log->thread, "mgrepl flusher");

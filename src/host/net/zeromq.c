@@ -52,6 +52,7 @@
 
 #define RECONNECT_MS		20
 #define RECONNECT_MAX_MS	100
+#define START_BYTES			(96 * 1024) /* below the size from which malloc() maps pages */
 
 _Static_assert(MG_VISITORS_LOOK_MS <= MG_KEYRING_LOOK_MS, "one timer serves both");
 
@@ -244,6 +245,18 @@ open_door(mg_zeromq *z)
 	return z->doorman != NULL && watch(z, z->doorman, NUMBER_DOORMAN, &fd);
 }
 
+/*
+ * A new context calls functions of the C library that crash if a small allocation fails.  This
+ * leaves free space in the heap for them, or reports the shortage first.
+ */
+static void
+make_room_for_start(void)
+{
+	void	   *volatile room = mg_alloc(START_BYTES);
+
+	mg_free(room);
+}
+
 static bool
 make_router(mg_zeromq *z, bool ipv6)
 {
@@ -253,6 +266,7 @@ make_router(mg_zeromq *z, bool ipv6)
 
 	z->timer = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK);
 	z->look_timer = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK);
+	make_room_for_start();
 	z->context = zmq_ctx_new();
 	if (z->context != NULL)
 	{
@@ -329,6 +343,8 @@ mg_zeromq_open(const mg_zeromq_config *config, char reason[MG_REASON_BYTES_MAX])
 	else
 		return z;
 	saved = errno;
+	if (saved == ENOMEM)
+		mg_out_of_memory(0);	/* a half-started context cannot be closed safely */
 	mg_zeromq_close(z);
 	errno = saved;
 	return NULL;

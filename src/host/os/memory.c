@@ -111,7 +111,6 @@ file_alloc(uint64_t bytes, bool must)
 		if (can)
 			head = mmap(NULL, all, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 	}
-	MG_ASSERT(head != MAP_FAILED || !must);
 	if (head != MAP_FAILED)
 	{
 		memcpy(head, &fd, sizeof(fd));
@@ -119,6 +118,8 @@ file_alloc(uint64_t bytes, bool must)
 	}
 	if (fd >= 0)
 		close(fd);
+	if (must)
+		mg_out_of_memory(all);
 	return NULL;
 }
 

@@ -54,7 +54,8 @@ format_text(const char *format, va_list args)
 	char	   *text = NULL;
 	int			len = vasprintf(&text, format, args);
 
-	MG_ASSERT(len >= 0);		/* there is no half-way: as mg_alloc */
+	if (len < 0)
+		mg_out_of_memory(0);
 	return text;
 }
 

@@ -34,6 +34,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -188,6 +189,19 @@ judge(content *c)
 	return judge_slots(c) == MG_OK ? MG_OK : magic && version > STATEFILE_VERSION ? MG_E_VERSION : MG_E_CHECKSUM;
 }
 
+/* Like mg_alloc().  The process can survive a failure, so that releases the file and "other". */
+static void *
+alloc_or_close(size_t bytes, int fd, void *other)
+{
+	void	   *block = calloc(1, bytes);
+
+	if (block != NULL)
+		return block;
+	mg_free(other);
+	close(fd);
+	mg_out_of_memory(bytes);
+}
+
 /* The caller frees content->bytes, also after an error. */
 static mg_status
 read_content(int fd, content *c)
@@ -201,7 +215,7 @@ read_content(int fd, content *c)
 		return MG_E_IO;
 	if ((uint64_t) st.st_size >= cap)
 		return MG_E_FORMAT;
-	c->bytes = mg_alloc((size_t) st.st_size + 1);
+	c->bytes = alloc_or_close((size_t) st.st_size + 1, fd, NULL);
 	n = read_up_to(fd, c->bytes, (size_t) st.st_size + 1);
 	if (n < 0)
 		return MG_E_IO;
@@ -304,7 +318,7 @@ static mg_status
 write_in_place(int fd, const content *c, const void *body, size_t len)
 {
 	uint64_t	generation = c->generations[c->newest] + 1;
-	uint8_t    *slot = mg_alloc(c->slot_bytes);
+	uint8_t    *slot = alloc_or_close(c->slot_bytes, fd, c->bytes);
 	bool		ok = true;
 
 	slot_encode(slot, c->slot_bytes, generation, body, len);

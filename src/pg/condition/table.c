@@ -5,6 +5,7 @@
  */
 #include "postgres.h"
 
+#include "pg/condition/memory.h"
 #include "pg/condition/table.h"
 #include "pg/condition/tests.h"
 #include "pg/node/damage.h"
@@ -123,6 +124,20 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.clears = "when the files are readable and no rows are lost, or the node is rebuilt",
 		.remedy = "Check its disk. Reindex or drop the relation, or run mgreplctl rebuild if "
 			"another member is undamaged. To accept lost rows, run SELECT mgrepl.clear_damage().",
+	},
+
+	/* ---- memory ---- */
+
+	/* If replication stops, the node's state or apply_stalled forbids what is necessary. */
+	[MG_COND_OUT_OF_MEMORY] = {
+		.code = "out_of_memory",
+		.test = mgrepl_lacks_memory,
+		.is_cause = true,
+		.finding = "its replication processes lack memory",
+		.consequence = "they retry, and the node can lag or be outside the cluster meanwhile",
+		.clears = "by itself, 5 seconds after the last failed allocation",
+		.remedy = "Free memory on that machine, or raise the memory limit of the server. The node "
+			"returns by itself.",
 	},
 
 	/* ---- a check at the start has failed ---- */

@@ -47,6 +47,9 @@ typedef enum MgCondition
 	MG_COND_VOLUME_UNAVAILABLE,
 	MG_COND_DAMAGED,
 
+	/* Memory */
+	MG_COND_OUT_OF_MEMORY,
+
 	/* A check at the start has failed. */
 	MG_COND_MAIN_DATABASE,
 	MG_COND_SYSTEM_CALLS,

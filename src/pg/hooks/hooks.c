@@ -25,6 +25,7 @@
 #include "pg/capture/hide.h"
 #include "pg/capture/unlogged_writes.h"
 #include "pg/condition/login_test.h"
+#include "pg/condition/memory.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/block_end.h"
 #include "pg/cron/job.h"
@@ -531,6 +532,7 @@ on_emit_log(ErrorData *edata)
 		mgrepl_final_error_on_message(edata);
 		mgrepl_tablespaces_on_message();
 		mgrepl_damage_on_message(edata);
+		mgrepl_memory_on_message(edata);
 		mgrepl_login_test_on_message(edata);
 		mgrepl_lock_fence_on_message(edata);
 		mgrepl_deadlock_on_message(edata);

@@ -155,6 +155,7 @@ mgrepl_shmem_startup(void)
 		pg_atomic_init_u64(&s->stands_still_at, 0);
 		pg_atomic_init_u64(&s->long_apply_at, 0);
 		pg_atomic_init_u32(&s->apply_stalled, 0);
+		pg_atomic_init_u64(&s->out_of_memory_us, 0);
 		pg_atomic_init_u64(&s->state_holds_until, 0);
 		pg_atomic_init_u32(&s->apply_worked, 0);
 		pg_atomic_init_u32(&s->apply_samples, 0);

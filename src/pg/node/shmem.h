@@ -541,6 +541,8 @@ typedef struct MgShared
 	pg_atomic_uint64 counters_then[MGREPL_COUNTERS_MAX];	/* at the last mgrepl.stat_reset() ... [atomic] */
 	pg_atomic_uint64 counters_reset_at; /* ... which was then, 0: never [atomic] */
 
+	pg_atomic_uint64 out_of_memory_us;	/* when a worker last lacked memory [atomic] */
+
 #ifdef USE_ASSERT_CHECKING
 	MgDebugStop debug[MG_POINT_COUNT];
 #endif
