@@ -11,7 +11,6 @@ use MgCluster;
 use MgMemory;
 use Test::More;
 
-MgLogs::expect(qr/^WARNING:  out of memory/);
 MgLogs::expect_outage();
 
 my %environment = MgMemory::environment();
