@@ -128,4 +128,25 @@ $q->sql(1, q{CREATE TABLE lent (id int PRIMARY KEY, v int CHECK (v > 0));
 $q->sql(1, "SELECT mgrepl.$_") for q{shard_table('lent', 'id', 2)}, q{unshard_table('lent')};
 is($q->sql(1, 'TABLE lent'), '1|1', 'conversions need no privilege of the owner on the table');
 
+# ---- a conversion does not validate foreign keys, so their deferred checks must have run ----
+
+$q->sql(1, q{CREATE TABLE kind (id int PRIMARY KEY); CREATE TABLE head (id int PRIMARY KEY);
+	CREATE TABLE line (head int REFERENCES head INITIALLY DEFERRED,
+		kind int REFERENCES kind INITIALLY DEFERRED);
+	CREATE TABLE solo (id int, kind int REFERENCES kind INITIALLY DEFERRED);
+	INSERT INTO kind VALUES (1), (2); INSERT INTO head VALUES (1);
+	INSERT INTO line VALUES (1, 1); INSERT INTO solo VALUES (1, 2)});
+$q->sql(1, "BEGIN; SELECT mgrepl.$_; COMMIT")
+  for q{reference_table('kind')}, q{shard_table('head', 'id', 2)}, q{shard_table('solo', 'id', 2)};
+for my $case ([ 'INSERT INTO line VALUES (9, 1)', 'head' ], [ 'DELETE FROM head', 'head' ],
+	[ 'DELETE FROM kind WHERE id = 2', 'solo' ])
+{
+	my ($change, $table) = @$case;
+
+	fails('NONE', "BEGIN; $change; SELECT mgrepl.unshard_table('$table', true); COMMIT",
+		qr/23503/, "unshard_table() after $change");
+}
+ok($q->try(1, q{BEGIN; DELETE FROM kind WHERE id = 2; DELETE FROM solo;
+	SELECT mgrepl.unshard_table('solo'); COMMIT})->{ok}, '... but it accepts a corrected violation');
+
 done_testing();

@@ -380,8 +380,8 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION mgrepl.convert_replace_one IS 'internal: replaces a table, keeping its properties';
 
--- "actor" runs all statements that contain the owner's expressions, unless it is null.  The rows have
--- satisfied the foreign keys all along, and keys.c keeps the server from reading them again.
+-- "actor" runs all statements that contain the owner's expressions, unless it is null.  The groups must
+-- have checked all rows against the foreign keys, because keys.c skips their validation here.
 CREATE FUNCTION mgrepl.convert_replace(tables regclass[], actor regrole) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -526,6 +526,10 @@ BEGIN
     PERFORM mgrepl.convert_lock_all(tables);
     EXECUTE 'LOCK ' || names;
     PERFORM mgrepl.in_groups('LOCK ' || names);
+
+    -- Run the deferred checks now.  DROP TABLE would discard those of a reference table's changes.
+    PERFORM mgrepl.group_ddl_set_mode(array_agg(oid), 'IMMEDIATE') FROM pg_constraint
+    WHERE conrelid = ANY (tables) AND contype = 'f';
     PERFORM mgrepl.check_recreation(t, NULL, NULL), mgrepl.convert_warn(t) FROM unnest(tables) t;
     schemas := string_agg(s, ',') FROM mgrepl.convert_schemas(tables::text[]) s;
     PERFORM mgrepl.convert_stage(tables, NULL, NULL, NULL);

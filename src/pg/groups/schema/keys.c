@@ -32,6 +32,7 @@
 #include "pg/groups/query.h"
 #include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
+#include "pg/util/extension.h"
 #include "pg/writeset/ready.h"
 
 /* ---- catalog rows ---- */
@@ -278,8 +279,10 @@ add_unvalidated_key(Oid table, Constraint *key, const List *hidden, void (*run) 
 }
 
 /*
- * Is a conversion adding the foreign keys of a table that it has just filled?  They have held all
- * along.  A validation would plan a query of two owners' tables, and so call their functions.
+ * Is a conversion adding the foreign keys of a table that it has just filled?  The groups have
+ * checked them.  A validation would plan a query of two owners' tables, and so run their code.
+ *
+ * Before version 1.7, unshard_table() does not run the deferred checks, and needs the validation.
  */
 static bool
 is_replacement(Oid relid)
@@ -288,7 +291,8 @@ is_replacement(Oid relid)
 	bool		is_new;
 
 	if ((!mgrepl_is_applier && mgrepl_map_forward_ddl) || !superuser() ||
-		!OidIsValid(get_namespace_oid(MG_CONVERSION_SCHEMA, true)))
+		!OidIsValid(get_namespace_oid(MG_CONVERSION_SCHEMA, true)) ||
+		!mgrepl_extension_is_at_least(1, 7))
 		return false;
 	table = relation_open(relid, AccessShareLock);
 	is_new = table->rd_createSubid != InvalidSubTransactionId;
