@@ -79,6 +79,7 @@
 #include "pg/sst/dump_owners.h"
 #include "pg/storage/gaps.h"
 #include "pg/storage/tablespaces.h"
+#include "pg/submit/handover.h"
 #include "pg/submit/login.h"
 #include "pg/submit/retry.h"
 #include "pg/submit/sync_wait.h"
@@ -533,6 +534,7 @@ on_emit_log(ErrorData *edata)
 		mgrepl_tablespaces_on_message();
 		mgrepl_damage_on_message(edata);
 		mgrepl_memory_on_message(edata);
+		mgrepl_handover_on_message(edata);
 		mgrepl_login_test_on_message(edata);
 		mgrepl_lock_fence_on_message(edata);
 		mgrepl_deadlock_on_message(edata);

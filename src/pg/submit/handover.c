@@ -36,6 +36,7 @@
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
+#include "pg/patch/error_fields.h"
 #include "pg/submit/confirm.h"
 #include "pg/submit/handover.h"
 #include "pg/submit/reserved.h"
@@ -284,6 +285,29 @@ mgrepl_handover_finish_passed(void (*finish) (void))
 	error_context_stack = &callback;
 	finish();
 	error_context_stack = callback.previous;
+}
+
+/*
+ * PostgreSQL logs an error, with its statement, before it sends it.  If that fails for lack of
+ * memory, the client receives only the second error.
+ */
+void
+mgrepl_handover_on_message(ErrorData *edata)
+{
+	static TimestampTz unknown_in = 0;	/* the start of the last statement that got 08007 */
+
+	if (edata->elevel < ERROR || whereToSendOutput != DestRemote)
+		return;
+	if (edata->sqlerrcode == ERRCODE_TRANSACTION_RESOLUTION_UNKNOWN)
+		unknown_in = GetCurrentStatementStartTimestamp();
+	else if (edata->sqlerrcode == ERRCODE_OUT_OF_MEMORY && unknown_in != 0 &&
+			 unknown_in == GetCurrentStatementStartTimestamp())
+	{
+		edata->hide_stmt = true;
+		mgrepl_error_replace(edata, ERRCODE_TRANSACTION_RESOLUTION_UNKNOWN,
+							 "the outcome of the transaction is not known: out of memory",
+							 NULL, UNKNOWN_HINT);
+	}
 }
 
 void

@@ -74,6 +74,9 @@ extern const mg_trx_edge *mgrepl_handover_give_up(MgSlot *slot);
  */
 extern void mgrepl_handover_finish_passed(void (*finish) (void));
 
+/* For the emit_log hook.  Keeps a lack of memory from replacing the report of 08007. */
+extern void mgrepl_handover_on_message(ErrorData *edata);
+
 /* It has passed, and this session has given it up: its client is told nothing before that is visible here. */
 extern void mgrepl_handover_wait_for_applier(uint64 seqno);
 

@@ -146,6 +146,34 @@ sub misreport
 	is($c->status(1, 'local_replays'), $replays + 1, 'an applier commits the transaction');
 	$session->quit;
 }
+
+# The server log gets the statement with the error, and needs memory for a long one.
+{
+	my $session = $c->session(1);
+	my $delivered;
+
+	$session->run('SET mgrepl.mode = optimistic; SET mgrepl.sync_wait = 0; BEGIN; ' . insert());
+	$c->pause_appliers(1);
+	$c->unconfirmed(2, 'INSERT INTO t VALUES (-1, 0)');
+	$delivered = $c->status(2, 'delivered');
+	$session->start('COMMIT /* ' . 'x' x 50_000 . ' */');
+	$c->wait_sql(2, "SELECT count(*) FROM t WHERE id = $id", 100);
+	$c->wait_sql(1,
+		"SELECT value::bigint > $delivered FROM mgrepl.status WHERE name = 'delivered'");
+
+	my $rule = MgMemory::fail(pid => $session->pid, lasting => 1);
+	kill 'INT', $session->pid;
+	my $result = $session->finish;
+	ok($rule->lift, 'an allocation fails while the outcome is logged');
+	is($result->{sqlstate}, '08007', 'that error does not replace the outcome');
+	$c->resume(1);
+
+	$rule = MgMemory::fail(pid => $session->pid);
+	$result = $session->run(q{SELECT length(repeat('x', 10000000))});
+	$rule->lift;
+	is($result->{sqlstate}, '53200', 'the next statement gets its own error');
+	$session->quit;
+}
 is($c->sql(1, q{SELECT count(*) FROM mgrepl.conditions WHERE condition = 'out_of_memory'}),
 	0, 'the errors of sessions raise no condition');
 
