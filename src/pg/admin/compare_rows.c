@@ -3,28 +3,38 @@
  *
  * Rows are compared as text, not by equality: 1.0 and 1.00 differ, and so do 'a' and 'A' in citext.
  * The binary form would not do, because it has OIDs for values such as regclass.  Members of other
- * releases compute the same hashes and keys, so their format must not change.
+ * releases compute the same hashes and keys, so their format must not change.  A repair would
+ * remove a correct row whose key the other nodes write differently.
  *
  * The queries are built here, because SQL from the caller must not run as the table's owner.
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/relation.h"
 #include "catalog/objectaddress.h"
 #include "catalog/pg_inherits.h"
+#include "catalog/pg_language.h"
+#include "catalog/pg_proc.h"
 #include "executor/spi.h"
 #include "executor/tstoreReceiver.h"
 #include "funcapi.h"
 #include "miscadmin.h"
+#include "parser/parse_coerce.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/numeric.h"
+#include "utils/regproc.h"
 #include "utils/rel.h"
 #include "utils/rls.h"
+#include "utils/syscache.h"
+#include "utils/typcache.h"
 
 #include "pg/admin/compare_rows.h"
+#include "pg/patch/caches.h"
+#include "pg/patch/patches.h"
 #include "pg/util/as_owner.h"
 #include "pg/util/compat.h"
 #include "pg/util/run_as.h"
@@ -89,6 +99,9 @@ typedef struct Key
 	StringInfoData condition;	/* t.a = k.a AND t.b = k.b */
 	bool		is_searchable;	/* otherwise all rows are scanned to find a key */
 } Key;
+
+/* True while select_into() queries a table that has expressions in its indexes */
+static bool prevents_inlining;
 
 /* ---- calls ---- */
 
@@ -166,16 +179,115 @@ open_stored_table(Oid relid)
 	return table;
 }
 
+static FormData_pg_proc
+read_function(Oid oid)
+{
+	HeapTuple	row = SearchSysCache1(PROCOID, ObjectIdGetDatum(oid));
+	FormData_pg_proc function = {0};
+
+	if (!HeapTupleIsValid(row))
+		elog(ERROR, "cache lookup failed for function %u", oid);
+	memcpy(&function, GETSTRUCT(row), offsetof(FormData_pg_proc, proargtypes));
+	ReleaseSysCache(row);
+	return function;
+}
+
+/*
+ * Would the conversion of this type to JSON call a cast?  That would run as the table's owner, so
+ * it is an error if the owner of the cast's function lacks that role's privileges.
+ */
+static bool
+check_json_casts(Relation table, Oid type)
+{
+	Oid			function;
+
+	check_stack_depth();
+	type = getBaseType(type);
+	if (type < FirstNormalObjectId)
+		return false;
+	if (type_is_array(type))
+		return check_json_casts(table, get_element_type(type));
+	if (type_is_rowtype(type))
+	{
+		TupleDesc	fields = lookup_rowtype_tupdesc_copy(type, -1);
+		bool		found = false;
+
+		for (int i = 0; i < fields->natts; i++)
+			if (!TupleDescAttr(fields, i)->attisdropped)
+				found |= check_json_casts(table, TupleDescAttr(fields, i)->atttypid);
+		return found;
+	}
+	if (find_coercion_pathway(JSONOID, type, COERCION_EXPLICIT, &function) != COERCION_PATH_FUNC)
+		return false;
+	if (!has_privs_of_role(read_function(function).proowner, table->rd_rel->relowner))
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("cannot compare the rows of table %s", name_of(table)),
+				 errdetail("Its key is cast to json by function %s, whose owner lacks the "
+						   "privileges of the table's owner.", format_procedure(function)),
+				 errhint("Give the function to the table's owner, or drop the cast.")));
+	return true;
+}
+
 /* ---- queries ---- */
 
+bool
+mgrepl_compare_stays_a_call(Oid function)
+{
+	return prevents_inlining && function >= FirstNormalObjectId &&
+		read_function(function).prolang == SQLlanguageId;
+}
+
+static List *
+open_indexes_with_expressions(Relation table)
+{
+	List	   *indexes = NIL;
+	ListCell   *cell;
+
+	foreach(cell, RelationGetIndexList(table))
+	{
+		Relation	index = try_relation_open(lfirst_oid(cell), AccessShareLock);
+
+		if (index == NULL)
+			continue;
+		if (heap_attisnull(index->rd_indextuple, Anum_pg_index_indexprs, NULL) &&
+			heap_attisnull(index->rd_indextuple, Anum_pg_index_indpred, NULL))
+			relation_close(index, AccessShareLock);
+		else
+			indexes = lappend(indexes, index);
+	}
+	return indexes;
+}
+
+/*
+ * The planner would inline the SQL functions of all indexes, and fail if one uses a name that is
+ * not in the owner's search_path.  These queries need no such index, so inlining is prevented.
+ */
 static void
 select_into(Tuplestorestate *rows, Relation table, const char *sql, int n,
 			const char *const *parameters)
 {
 	DestReceiver *dest = CreateDestReceiver(DestTuplestore);
+	List	   *indexes = open_indexes_with_expressions(table);
+	bool		outer_value = prevents_inlining;
+	ListCell   *cell;
 
 	SetTuplestoreDestReceiverParams(dest, rows, CurrentMemoryContext, false, NULL, NULL);
-	mgrepl_owner_execute(RelationGetRelid(table), sql, n, parameters, dest);
+	prevents_inlining = indexes != NIL && !mgrepl_patch_is_disabled(MG_PATCH_CACHES);
+	PG_TRY();
+	{
+		mgrepl_owner_execute(RelationGetRelid(table), sql, n, parameters, dest);
+	}
+	PG_FINALLY();
+	{
+		/* The session's later queries would not match an expression that is cached as a call. */
+		prevents_inlining = outer_value;
+		for (int i = 0; i < list_length(indexes); i++)
+			mgrepl_cache_reset_index_expressions(list_nth(indexes, i));
+	}
+	PG_END_TRY();
+	foreach(cell, indexes)
+		relation_close(lfirst(cell), NoLock);
 	dest->rDestroy(dest);
 }
 
@@ -207,7 +319,7 @@ query_catalogs(const char *sql)
 }
 
 static void
-append_key_column(Key *key, Form_pg_attribute column)
+append_key_column(Key *key, Relation table, Form_pg_attribute column)
 {
 	const char *name = quote_identifier(NameStr(column->attname));
 	bool		is_first = key->fields.len == 0;
@@ -215,13 +327,17 @@ append_key_column(Key *key, Form_pg_attribute column)
 
 	/* A key that is only searched for need not satisfy the constraints of a domain. */
 	Oid			type = getBaseTypeAndTypmod(column->atttypid, &modifier);
+	bool		has_cast = check_json_casts(table, type);
+	bool		is_text = type >= FirstNormalObjectId && !has_cast && !type_is_array(type) &&
+		!type_is_rowtype(type);
 
+	key->is_searchable &= !has_cast;
 	appendStringInfo(&key->definitions, "%s%s %s", is_first ? "" : ", ", name,
 					 format_type_with_typemod(type, modifier));
 	appendStringInfo(&key->condition, "%st.%s = k.%s", is_first ? "" : " AND ", name, name);
 
-	/* jsonb_build_object() would call a cast to json, which the type's owner can create. */
-	appendStringInfo(&key->fields, type < FirstNormalObjectId ? "%s%s, t.%s" : "%s%s, concat(t.%s)",
+	/* concat() gives the same JSON string, and ignores a cast that is created meanwhile. */
+	appendStringInfo(&key->fields, is_text ? "%s%s, concat(t.%s)" : "%s%s, t.%s",
 					 is_first ? "" : ", ", quote_literal_cstr(NameStr(column->attname)), name);
 }
 
@@ -242,7 +358,7 @@ find_key(Relation table)
 		bool		nulls[2];
 
 		heap_deform_tuple(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, values, nulls);
-		append_key_column(&key,
+		append_key_column(&key, table,
 						  TupleDescAttr(RelationGetDescr(table), DatumGetInt16(values[0]) - 1));
 		key.is_searchable &= DatumGetBool(values[1]);
 	}
@@ -303,22 +419,57 @@ column_list(Relation table)
 	return list->data;
 }
 
+/*
+ * What a view or a foreign table returns depends on the role, so others must not see it as its
+ * owner does.  They can query it as themselves only if its owner's code gains nothing by that.
+ */
+static bool
+is_read_as_caller(Relation table)
+{
+	if (table->rd_rel->relkind != RELKIND_VIEW && table->rd_rel->relkind != RELKIND_FOREIGN_TABLE)
+		return false;
+	if (superuser_arg(table->rd_rel->relowner))
+		return true;
+	require_ownership(table);
+	return false;
+}
+
+/* Returns the only row of a query. */
+static TupleTableSlot *
+select_row_as_caller(const char *sql)
+{
+	TupleDesc	columns;
+	HeapTuple	row;
+	MemoryContext caller = CurrentMemoryContext;
+
+	MG_RUN_AS(GetUserId(), MG_RUN_RESTRICTED | MG_RUN_DEFINER);
+	{
+		if (SPI_connect() != SPI_OK_CONNECT || SPI_execute(sql, true, 0) != SPI_OK_SELECT)
+			elog(ERROR, "could not hash the rows of a relation");
+	}
+	MG_END_RUN();
+	MemoryContextSwitchTo(caller);
+	columns = CreateTupleDescCopy(SPI_tuptable->tupdesc);
+	row = heap_copytuple(SPI_tuptable->vals[0]);
+	SPI_finish();
+	return ExecStoreHeapTuple(row, MakeSingleTupleTableSlot(columns, &TTSOpsHeapTuple), true);
+}
+
 /* Adds the number of the relation's own rows to *count, and their hashes to *sum. */
 static void
 add_hashes(Oid relid, const char *columns, int64 *count, Datum *sum)
 {
 	Relation	table = relation_open(relid, NoLock);
 
-	/* What these return depends on the role, so the owner's view of them is not for others. */
-	if (table->rd_rel->relkind == RELKIND_VIEW || table->rd_rel->relkind == RELKIND_FOREIGN_TABLE)
-		require_ownership(table);
 	if (table->rd_rel->relkind != RELKIND_PARTITIONED_TABLE)
 	{
 		const char *sql = psprintf("SELECT count(*), coalesce(sum(hashtextextended("
 								   "ROW(%s)::text COLLATE \"C\", 0)::numeric), 0)"
 								   " FROM ONLY %s AS t", columns, name_of(table));
-		TupleTableSlot *row = select_row(table, sql, 0, NULL, list_make2_oid(INT8OID, NUMERICOID));
+		TupleTableSlot *row = is_read_as_caller(table) ? select_row_as_caller(sql) :
+			select_row(table, sql, 0, NULL, list_make2_oid(INT8OID, NUMERICOID));
 
+		slot_getallattrs(row);
 		*count += DatumGetInt64(row->tts_values[0]);
 		*sum = DirectFunctionCall2(numeric_add, *sum, row->tts_values[1]);
 	}

@@ -27,4 +27,7 @@ extern PGDLLEXPORT Datum mgrepl_repair_read(PG_FUNCTION_ARGS);
 /* repair_remove(relation regclass, keys jsonb) returns void */
 extern PGDLLEXPORT Datum mgrepl_repair_remove(PG_FUNCTION_ARGS);
 
+/* From the needs_fmgr hook: returns true if the function must not be inlined. */
+extern bool mgrepl_compare_stays_a_call(Oid function);
+
 #endif							/* MGREPL_COMPARE_ROWS_H */

@@ -22,6 +22,7 @@
 #include "tcop/utility.h"
 
 #include "pg/admin/cancel.h"
+#include "pg/admin/compare_rows.h"
 #include "pg/capture/hide.h"
 #include "pg/capture/unlogged_writes.h"
 #include "pg/condition/login_test.h"
@@ -510,6 +511,7 @@ on_needs_fmgr(Oid function)
 		mgrepl_ddl_constants_needs_fmgr(function) ||
 		mgrepl_builtins_is_replaced(function) ||
 		mgrepl_dump_needs_fmgr(function) ||
+		mgrepl_compare_stays_a_call(function) ||
 		(prev_needs_fmgr != NULL && prev_needs_fmgr(function));
 }
 

@@ -22,7 +22,7 @@ END $$;
 CREATE SCHEMA closed;
 GRANT USAGE ON SCHEMA closed TO reader;
 CREATE TYPE closed.mood AS ENUM ('good', 'bad');
-CREATE FUNCTION closed.as_json(closed.mood) RETURNS json RETURN to_json(public.guard('nobody'));
+CREATE FUNCTION closed.as_json(closed.mood) RETURNS json RETURN to_json(public.guard('team'));
 CREATE CAST (closed.mood AS json) WITH FUNCTION closed.as_json;
 CREATE TABLE closed.t (id int, mood closed.mood DEFAULT 'good', PRIMARY KEY (id, mood));
 INSERT INTO closed.t VALUES (1), (2), (3);
@@ -75,9 +75,18 @@ $c->sql(1, 'ALTER ROLE reader BYPASSRLS');
 is($c->sql(1, "SET ROLE reader; $hash_sql"), $hash, 'then it gets the same hash');
 denied("SET ROLE reader; SELECT mgrepl.repair_remove($oid, '[]')", qr/must be superuser/,
 	'only a superuser writes as the owner');
-$c->sql(1, 'CREATE VIEW mine AS SELECT current_user');
+$c->sql(1, q{CREATE VIEW mine AS SELECT WHERE current_user = 'reader'});
+like($c->sql(1, q{SET ROLE reader; SELECT mgrepl.table_hash('mine')}), qr/^1:/,
+	'a superuser\'s view is read as the caller');
+$c->sql(1, 'ALTER VIEW mine OWNER TO team');
 denied(q{SET ROLE reader; SELECT mgrepl.table_hash('mine')}, qr/must be owner/,
-	'others cannot hash what a view shows to its owner');
+	'... and that of another role requires ownership');
+
+$c->sql(1, q{CREATE TYPE holder AS (moods closed.mood[]); CREATE TABLE held (h holder PRIMARY KEY);
+	ALTER FUNCTION closed.as_json OWNER TO other});
+denied("SELECT mgrepl.check_rows('$_', 16)", qr/cannot compare/,
+	"another role's cast does not run as the owner of $_") for qw(closed.t held);
+$c->sql(1, 'ALTER FUNCTION closed.as_json OWNER TO team; DROP TABLE held');
 
 # ---- partitions have their own owners ----
 
@@ -113,6 +122,19 @@ is($c->sql(1, q{SELECT mgrepl.path_of('planted')}), 'pg_catalog, public, pg_temp
 denied(q{SELECT mgrepl.table_hash('planted')}, qr/cannot\ create.*temporary/x,
 	'the owner cannot leave a function in the caller\'s session');
 $c->sql(1, 'DROP TABLE planted');
+
+$c->sql(1, <<'SQL');
+CREATE FUNCTION open.bare(int) RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT $1 + 1';
+CREATE FUNCTION open.wrap(int) RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT open.bare($1)';
+CREATE TABLE wrapped AS SELECT 1 AS id;
+CREATE UNIQUE INDEX ON wrapped (open.wrap(id));
+SET search_path = open;
+CREATE OR REPLACE FUNCTION open.wrap(int) RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT bare($1)';
+SQL
+like($c->sql(1, q{SELECT mgrepl.table_hash('wrapped'); SET search_path = open, public;
+	EXPLAIN INSERT INTO wrapped VALUES (2) ON CONFLICT (wrap(id)) DO NOTHING}),
+	qr/^1:.*Arbiter/s, 'an index can use names of such a schema, and remains usable');
+$c->sql(1, 'DROP TABLE wrapped');
 
 my $own = q{CREATE FUNCTION pg_temp.table_hash(regclass) RETURNS text LANGUAGE sql
 	SET work_mem = '1MB' AS $$ SELECT 'own' $$; SELECT pg_temp.table_hash('flat')};

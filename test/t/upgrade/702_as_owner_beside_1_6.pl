@@ -19,7 +19,14 @@ CREATE TABLE keyed (m mood, c code, at timestamptz, what regclass, PRIMARY KEY (
 INSERT INTO keyed SELECT m, 'a', 'epoch', 'keyed' FROM unnest(enum_range(NULL::mood)) m;
 CREATE INDEX ON keyed (c) WHERE length(c) > who();
 ALTER TABLE keyed OWNER TO team;
-CREATE TABLE keyless AS SELECT g / 3.0::float8 AS f, '\x00'::bytea AS b FROM generate_series(1, 3) g;
+CREATE TYPE pair AS (n int, moods mood[]);
+CREATE TYPE size AS ENUM ('small');
+CREATE FUNCTION as_json(size) RETURNS json RETURN to_json(1);
+CREATE CAST (size AS json) WITH FUNCTION as_json;
+CREATE TABLE nested (p pair, s size, PRIMARY KEY (p, s));
+INSERT INTO nested SELECT (g, '{good}')::pair, 'small' FROM generate_series(1, 3) g;
+CREATE TABLE keyless AS SELECT g / 3.0::float8 AS f, '\x00'::bytea AS b
+	FROM generate_series(1, 3) g;
 SQL
 my $c = MgRelease->new('1.6')->cluster(nodes => 3, calm => 1,
 	conf => "listen_addresses = '127.0.0.1'\n", setup => "CREATE ROLE team; $tables");
@@ -34,6 +41,9 @@ is($c->sql(3, q{SELECT extversion FROM pg_extension WHERE extname = 'mgrepl'}), 
 	'node 3 has only the new library');
 is(join(' ', $c->try(3, q{SELECT mgrepl.table_hash('keyed')})->{err} =~ /runs as (\w+)/), 'team',
 	'... which is enough to hash a table as its owner');
+
+my $keys = q{SELECT mgrepl.check_rows('nested', 1, among => '["0"]')};
+is($c->sql(3, $keys), $c->sql(1, $keys), 'both releases write nested keys and casts alike');
 
 for my $wrong (2, 3)
 {
