@@ -238,7 +238,8 @@ mgrepl_compare_stays_a_call(Oid function)
 		read_function(function).prolang == SQLlanguageId;
 }
 
-static List *
+/* Not inlined, because the compiler would warn about its variables in a caller with PG_TRY(). */
+static pg_noinline List *
 open_indexes_with_expressions(Relation table)
 {
 	List	   *indexes = NIL;
