@@ -60,6 +60,7 @@
 #include "bgworkers/worker.h"
 #include "bgworkers/workers.h"
 #include "core/pool.h"
+#include "core/release.h"
 #include "host/log/aside.h"
 #include "host/log/home.h"
 #include "host/os/clock.h"
@@ -81,6 +82,7 @@
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
 #include "pg/node/unguarded.h"
+#include "pg/node/upgrade.h"
 #include "pg/node/xact_status.h"
 #include "pg/nontable/sequence.h"
 #include "pg/patch/guc_records.h"
@@ -297,7 +299,9 @@ read_position(void)
 		mgrepl_position_note_database();	/* earlier versions did not */
 	if (pg_atomic_read_u32(&mgrepl_shared->initialized) == 0)
 		mgrepl_database_map_load();
+	mgrepl_upgrade_check_extension();
 	CommitTransactionCommand();
+	mgrepl_upgrade_load(clustered);
 	mgrepl_wake(*(volatile int *) &mgrepl_sequences->sequencer);
 
 	/* Clients that come before the first status must not be told that this node has never joined. */
@@ -417,6 +421,7 @@ tell_seen(uint64 committed)
 	mgrepl_me.seen_due = mgrepl_me.now + SEEN_US;
 	in.last_seen = mgrepl_seen_lowest(Max(committed_a_moment_ago(committed), held), held);
 	mgrepl_provider_step(&in);
+	mgrepl_upgrade_advance(mg_node_hears_1_6(mgrepl_me.node), mg_node_is_past_1_6(mgrepl_me.node));
 }
 
 /* The core asks for an entry that waits for its batch on another node. */

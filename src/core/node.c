@@ -314,6 +314,7 @@ on_tick(mg_node *node)
 			(node->peers[i].kind == MG_PEER_SEED && node->self != 0 && mg_leader_is_there(node)))
 			mg_peer_remove(node, i);
 	mg_peers_tick(node);
+	mg_release_tick(node);
 	if (node->self == 0)
 		return;
 

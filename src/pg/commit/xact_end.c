@@ -22,6 +22,7 @@
 #include "pg/lock/serializable.h"
 #include "pg/node/database_map.h"
 #include "pg/node/final_error.h"
+#include "pg/node/upgrade.h"
 #include "pg/nontable/sequence_floor.h"
 #include "pg/patch/new_type.h"
 #include "pg/sst/dump.h"
@@ -58,6 +59,7 @@ static const XactEndCallback callbacks[] = {
 	{ANY_END,.reset = mgrepl_config_xact_end},
 	{ANY_END,.end = mgrepl_new_type_end_transaction},
 	{COMMIT_OR_ABORT,.end = mgrepl_retry_xact_end},
+	{COMMIT_OR_ABORT,.end = mgrepl_upgrade_xact_end},
 	{ANY_END,.reset = mgrepl_locks_forget},
 	{ANY_END,.reset = mgrepl_unsent_forget},
 	{COMMIT_OR_ABORT,.reset = mgrepl_serializable_forget},

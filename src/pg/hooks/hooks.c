@@ -67,6 +67,7 @@
 #include "pg/node/database_map.h"
 #include "pg/node/drain.h"
 #include "pg/node/final_error.h"
+#include "pg/node/upgrade.h"
 #include "pg/nontable/sequence.h"
 #include "pg/patch/builtins.h"
 #include "pg/patch/guc_records.h"
@@ -388,6 +389,8 @@ run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	mgrepl_ddl_process_utility(pstmt, text, read_only_tree, context, params, env, dest, qc);
 	mgrepl_unlogged_after_utility(pstmt->utilityStmt);
 	mgrepl_operator_end_loans(loans);
+	if (IsA(pstmt->utilityStmt, CreateExtensionStmt) || IsA(pstmt->utilityStmt, AlterExtensionStmt))
+		mgrepl_upgrade_check_extension();
 }
 
 static void

@@ -1,0 +1,94 @@
+/*
+ * pg/node/upgrade.c - see upgrade.h.
+ *
+ * A marker file records an incomplete upgrade.  It is in a directory that physical copies include,
+ * and only its existence matters.
+ */
+#include "pg/node/upgrade.h"
+
+#include <unistd.h>
+
+#include "commands/dbcommands.h"
+#include "miscadmin.h"
+#include "storage/fd.h"
+
+#include "host/os/statefile.h"
+#include "pg/node/shmem.h"
+#include "pg/util/extension.h"
+#include "pg/util/guc.h"
+
+#define MARKER_FILE	"pg_stat/mgrepl.upgrading"
+
+/* True if the current transaction has found the extension at version 1.7 or later */
+static bool found_update = false;
+
+static bool
+extension_is_updated(void)
+{
+	return pg_atomic_read_u32(&mgrepl_shared->extension_is_updated) != 0;
+}
+
+static bool
+members_are_upgraded(void)
+{
+	return pg_atomic_read_u32(&mgrepl_shared->members_are_upgraded) != 0;
+}
+
+bool
+mgrepl_upgrade_is_complete(void)
+{
+	return extension_is_updated() && members_are_upgraded();
+}
+
+void
+mgrepl_upgrade_check_extension(void)
+{
+	if (get_database_oid(mgrepl_database, true) == MyDatabaseId)
+		found_update = mgrepl_extension_is_at_least(1, 7);
+}
+
+void
+mgrepl_upgrade_xact_end(bool is_commit)
+{
+	if (is_commit && found_update)
+		pg_atomic_write_u32(&mgrepl_shared->extension_is_updated, 1);
+	found_update = false;
+}
+
+static void
+begin_upgrade(void)
+{
+	pg_atomic_write_u32(&mgrepl_shared->members_are_upgraded, 0);
+	if (mg_statefile_write(MARKER_FILE, MGREPL_VERSION, strlen(MGREPL_VERSION)) != MG_OK)
+		ereport(LOG,
+				(errcode_for_file_access(),
+				 errmsg("mgrepl: could not write file \"%s\": %m", MARKER_FILE)));
+}
+
+void
+mgrepl_upgrade_load(bool is_member)
+{
+	if (access(MARKER_FILE, F_OK) == 0)
+		pg_atomic_write_u32(&mgrepl_shared->members_are_upgraded, 0);
+	else if (is_member && !extension_is_updated())
+		begin_upgrade();
+	else
+		pg_atomic_write_u32(&mgrepl_shared->members_are_upgraded, 1);
+}
+
+void
+mgrepl_upgrade_advance(bool hears_1_6, bool is_past_1_6)
+{
+	if (members_are_upgraded())
+	{
+		if (hears_1_6)
+			begin_upgrade();
+	}
+	else if (is_past_1_6 && extension_is_updated())
+	{
+		(void) durable_unlink(MARKER_FILE, LOG);
+		pg_atomic_write_u32(&mgrepl_shared->members_are_upgraded, 1);
+		ereport(LOG,
+				(errmsg("mgrepl: all members are upgraded, so this node uses only the new locks")));
+	}
+}
