@@ -50,6 +50,7 @@
 #include "pg/capture/keys.h"
 #include "pg/capture/relation.h"
 #include "pg/capture/unsent_locks.h"
+#include "pg/capture/value_keys.h"
 #include "pg/catalog/ddl_text.h"
 #include "pg/catalog/local_objects.h"
 #include "pg/conflict/conflict_log.h"
@@ -312,6 +313,9 @@ announce(MgRelInfo *info, Relation rel)
 		info->user = GetUserId();
 		info->search_path = MemoryContextStrdup(mgrepl_writeset_cxt, namespace_search_path);
 	}
+
+	if (IsolationIsSerializable())
+		mgrepl_value_keys_describe(info, rel);
 
 	mgrepl_open_make_room((void **) &mgrepl_open.tables, mgrepl_open.at.n_tables, &mgrepl_open.cap_tables, sizeof(MgAnnounced));
 	mgrepl_open.tables[mgrepl_open.at.n_tables] = (MgAnnounced) {.current = info,.info = *info,.storage = storage};
@@ -671,6 +675,11 @@ mgrepl_capture_row(PG_FUNCTION_ARGS)
 
 	info = announced(rel);
 	mgrepl_conflict_note_write(info->relid, info->schema, info->name);
+
+	/* This comes first, because an index expression can cause the description to be replaced. */
+	if (IsolationIsSerializable())
+		mgrepl_value_keys_write(info->value_keys, rel, data->tg_trigslot,
+								TRIGGER_FIRED_BY_UPDATE(data->tg_event) ? data->tg_newslot : NULL);
 	if (!TRIGGER_FIRED_BY_DELETE(data->tg_event))
 		check_pending(info, rel, TRIGGER_FIRED_BY_INSERT(data->tg_event) ? data->tg_trigslot : data->tg_newslot);
 	if (TRIGGER_FIRED_BY_INSERT(data->tg_event))

@@ -1390,6 +1390,20 @@ mgrepl_keys_lookups(const MgRelKeys *keys, Relation rel)
 	return lookups;
 }
 
+MgKeyColumn *
+mgrepl_keys_hasher(Form_pg_attribute att)
+{
+	MgKeyColumn column = describe_column(att->attnum, att->atttypid, att->attcollation);
+	MgKeyColumn *hasher;
+
+	if (column.form == MG_HASH_NONE ||
+		(getBaseType(att->atttypid) >= FirstNormalObjectId && may_call_users(&column, 1)))
+		return NULL;
+	hasher = palloc(sizeof(MgKeyColumn));
+	*hasher = column;
+	return hasher;
+}
+
 bool
 mgrepl_keys_lookup_row(const MgLookupKey *key, TupleTableSlot *row, uint64 *hash)
 {

@@ -173,6 +173,12 @@ extern int	mgrepl_keys_count(const MgRelKeys *keys);
 /* The MgLookupKey entries that a reader may use, in the current memory context */
 extern List *mgrepl_keys_lookups(const MgRelKeys *keys, Relation rel);
 
+/*
+ * Describes how to hash a column under its own collation, for an MgLookupKey of that column alone.
+ * Returns NULL if there is no such hash, or if it may call a function that is not written in C.
+ */
+extern struct MgKeyColumn *mgrepl_keys_hasher(Form_pg_attribute att);
+
 /* Computes the key of a row.  Returns false if it contains a NULL. */
 extern bool mgrepl_keys_lookup_row(const MgLookupKey *key, TupleTableSlot *row, uint64 *hash);
 

@@ -1,10 +1,10 @@
 /*
- * pg/lock/read_probe.c - proves that a scan reads only rows with certain values of a unique key.
+ * pg/lock/read_probe.c - proves that a scan reads only rows with certain values of a key.
  *
- * A probe is a unique key with one expression for each column.  The expressions are evaluated a
- * second time, beside the scan, which the application must not notice.  They must therefore be
- * immutable.  An index scan always evaluates its index conditions, but a filter may never reach a
- * clause, so expressions from a filter must also be unable to raise an error.
+ * A probe is a key with one expression for each column.  The expressions are evaluated a second
+ * time, beside the scan, which the application must not notice.  They must therefore be immutable.
+ * An index scan always evaluates its index conditions, but a filter may never reach a clause, so
+ * expressions from a filter must also be unable to raise an error.
  */
 #include "postgres.h"
 
@@ -19,6 +19,7 @@
 
 #include "pg/capture/keys.h"
 #include "pg/capture/relation.h"
+#include "pg/capture/value_keys.h"
 #include "pg/lock/read_probe.h"
 #include "pg/shortcut/bounds.h"
 
@@ -43,13 +44,15 @@ typedef struct ProbeColumn
 typedef struct Probe
 {
 	const MgLookupKey *key;
+	bool		by_value;		/* the key is an indexed column */
 	ProbeColumn columns[FLEXIBLE_ARRAY_MEMBER];
 } Probe;
 
 struct MgProbes
 {
 	ScanState  *scan;
-	List	   *keys;			/* the table's MgLookupKey entries */
+	List	   *keys;			/* an MgLookupKey for each unique key of the table */
+	List	   *indexed;		/* the same for its indexed columns, once those are considered */
 	List	   *probes;			/* each row of the result matches one of them */
 	Bitmapset  *params;			/* the PARAM_EXEC parameters in their expressions */
 };
@@ -184,18 +187,20 @@ find_column(const MgLookupKey *key, int i, const List *equalities, ProbeColumn *
 	return false;
 }
 
+/* Returns a probe for the first of the keys whose columns the equalities fix, or NULL. */
 static Probe *
-find_probe(const MgProbes *probes, const List *equalities)
+match_key(const List *keys, const List *equalities, bool by_value)
 {
 	ListCell   *cell;
 
-	foreach(cell, probes->keys)
+	foreach(cell, keys)
 	{
 		const MgLookupKey *key = lfirst(cell);
 		Probe	   *probe = palloc(sizeof(Probe) + key->n_columns * sizeof(ProbeColumn));
 		int			i = 0;
 
 		probe->key = key;
+		probe->by_value = by_value;
 		while (i < key->n_columns && find_column(key, i, equalities, &probe->columns[i]))
 			i++;
 		if (i == key->n_columns)
@@ -203,6 +208,22 @@ find_probe(const MgProbes *probes, const List *equalities)
 		pfree(probe);
 	}
 	return NULL;
+}
+
+/*
+ * Among several indexed columns, the earliest equality decides.  In an index scan, that is the one
+ * on the first column of the index that the planner has chosen.
+ */
+static Probe *
+find_probe(const MgProbes *probes, const List *equalities)
+{
+	Probe	   *probe = match_key(probes->keys, equalities, false);
+	ListCell   *cell;
+
+	foreach(cell, equalities)
+		if (probe == NULL && probes->indexed != NIL)
+			probe = match_key(probes->indexed, list_make1(lfirst(cell)), true);
+	return probe;
 }
 
 /* Returns one probe for each arm of an OR clause, or NIL.  The equalities hold beside it. */
@@ -238,6 +259,22 @@ find_probes(const MgProbes *probes, const List *clauses, const List *equalities)
 	return found;
 }
 
+/* Tries the index conditions alone, and then together with the scan's filter. */
+static List *
+find_probes_of_scan(const MgProbes *probes, const List *clauses)
+{
+	List	   *filter = probes->scan->ps.plan->qual;
+	List	   *equalities = with_equalities(NIL, probes->scan, clauses, false);
+	List	   *found = find_probes(probes, clauses, equalities);
+
+	/* A filter also sees the rows that it rejects, so it must have no side effects. */
+	if (found != NIL || contain_volatile_functions((Node *) filter) ||
+		contain_subplans((Node *) filter))
+		return found;
+	return find_probes(probes, list_concat_copy(clauses, filter),
+					   with_equalities(equalities, probes->scan, filter, true));
+}
+
 static bool
 collect_params(Node *node, void *context)
 {
@@ -270,7 +307,7 @@ mgrepl_probes_build(ScanState *scan)
 	const Plan *plan = scan->ps.plan;
 	Relation	rel = scan->ss_currentRelation;
 	List	   *clauses = NIL;
-	List	   *equalities;
+	MgRelInfo  *info;
 	MgProbes   *probes;
 	ListCell   *cell;
 
@@ -287,15 +324,15 @@ mgrepl_probes_build(ScanState *scan)
 
 	probes = palloc0(sizeof(MgProbes));
 	probes->scan = scan;
-	probes->keys = mgrepl_keys_lookups(mgrepl_relation_get(rel)->keys, rel);
-	equalities = with_equalities(NIL, scan, clauses, false);
-	probes->probes = find_probes(probes, clauses, equalities);
+	info = mgrepl_relation_get(rel);
+	probes->keys = mgrepl_keys_lookups(info->keys, rel);
+	probes->probes = find_probes_of_scan(probes, clauses);
 
-	/* A filter also sees the rows that it rejects, so it must have no side effects. */
-	if (probes->probes == NIL && !contain_volatile_functions((Node *) plan->qual) &&
-		!contain_subplans((Node *) plan->qual))
-		probes->probes = find_probes(probes, list_concat_copy(clauses, plan->qual),
-									 with_equalities(equalities, scan, plan->qual, true));
+	/* A unique key covers fewer rows than an indexed column, even if only the filter has it. */
+	if (probes->probes == NIL)
+		probes->indexed = mgrepl_value_keys_lookups(info, rel);
+	if (probes->indexed != NIL)
+		probes->probes = find_probes_of_scan(probes, clauses);
 
 	foreach(cell, probes->probes)
 		prepare(probes, lfirst(cell));
@@ -357,7 +394,11 @@ record_probe(const Probe *probe, ExprContext *econtext, MgReadTable *table, MgRe
 			hash = mgrepl_keys_add_value(hash, probe->columns[i].hasher, values[i].datums[at]);
 			rest /= values[i].n;
 		}
-		if (i == n_columns)
+		if (i < n_columns)
+			continue;
+		if (probe->by_value)
+			mgrepl_read_set_add_value(table, probe->key->seed, hash, when);
+		else
 			mgrepl_read_set_add_key(table, hash, when);
 	}
 }

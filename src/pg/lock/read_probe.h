@@ -1,10 +1,11 @@
 /*
- * pg/lock/read_probe.h - proves that a scan reads only rows with certain values of a unique key.
+ * pg/lock/read_probe.h - proves that a scan reads only rows with certain values of a key.
  *
  * The proof uses the scan's conditions, not its access method, so a sequential scan qualifies too.
- * Each column of a unique key must be compared with "=" or "= ANY" to a value that is constant
- * until the next rescan.  An OR qualifies if all its arms do.  The result of such a scan can only
- * change if a row with one of those key values is inserted, updated or deleted.
+ * A key is a unique key, or else one indexed column (pg/capture/value_keys.h).  Each of its columns
+ * must be compared with "=" or "= ANY" to a value that is constant until the next rescan.  An OR
+ * qualifies if all its arms do.  The result of such a scan can only change if a row with one of
+ * those key values is inserted, updated or deleted.
  */
 #ifndef MGREPL_LOCK_READ_PROBE_H
 #define MGREPL_LOCK_READ_PROBE_H

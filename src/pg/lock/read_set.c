@@ -13,6 +13,7 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
+#include "pg/capture/value_keys.h"
 #include "pg/lock/read_set.h"
 #include "pg/node/error.h"
 #include "pg/writeset/key_hash.h"
@@ -22,6 +23,7 @@ typedef struct ReadKey
 	uint64		hash;			/* hash key */
 	MgReadTable *table;
 	MgRead		read;
+	bool		per_writer;		/* a value key or a column key */
 } ReadKey;
 
 static HTAB *tables = NULL;
@@ -125,8 +127,8 @@ escalate_largest(void)
 	largest->n_keys = 0;
 }
 
-void
-mgrepl_read_set_add_key(MgReadTable *table, uint64 hash, MgReadWhen when)
+static void
+add_key(MgReadTable *table, uint64 hash, bool per_writer, MgReadWhen when)
 {
 	ReadKey    *key;
 	bool		found;
@@ -136,13 +138,27 @@ mgrepl_read_set_add_key(MgReadTable *table, uint64 hash, MgReadWhen when)
 	key = hash_search(read_keys, &hash, HASH_ENTER, &found);
 	if (!found)
 	{
-		*key = (ReadKey) {.hash = hash,.table = table};
+		*key = (ReadKey) {.hash = hash,.table = table,.per_writer = per_writer};
 		table->n_keys++;
 	}
 	note(&table->used, when);
 	note(&key->read, when);
 	if (hash_get_num_entries(read_keys) > MG_READ_KEYS_MAX)
 		escalate_largest();
+}
+
+void
+mgrepl_read_set_add_key(MgReadTable *table, uint64 hash, MgReadWhen when)
+{
+	add_key(table, hash, false, when);
+}
+
+void
+mgrepl_read_set_add_value(MgReadTable *table, uint64 column, uint64 value, MgReadWhen when)
+{
+	note(&table->by_value, when);
+	add_key(table, column, true, when);
+	add_key(table, value, true, when);
 }
 
 bool
@@ -155,6 +171,12 @@ bool
 mgrepl_read_set_is_whole(const MgReadTable *table)
 {
 	return table->n_unfinished > 0 || counts(&table->whole);
+}
+
+bool
+mgrepl_read_set_has_values(const MgReadTable *table)
+{
+	return counts(&table->by_value);
 }
 
 List *
@@ -172,7 +194,7 @@ mgrepl_read_set_tables(void)
 }
 
 uint32
-mgrepl_read_set_keys(mg_key *keys)
+mgrepl_read_set_keys(mg_key *keys, int n_writers)
 {
 	HASH_SEQ_STATUS status;
 	const ReadKey *key;
@@ -181,11 +203,14 @@ mgrepl_read_set_keys(mg_key *keys)
 	hash_seq_init(&status, read_keys);
 	while ((key = hash_seq_search(&status)) != NULL)
 	{
+		int			copies = key->per_writer ? n_writers : 1;
+
 		if (!counts(&key->read) || mgrepl_read_set_is_whole(key->table))
 			continue;
-		if (keys != NULL)
-			keys[n] = mg_key_make(key->hash, MG_KEY_SHARE);
-		n++;
+		for (int i = 0; i < copies && keys != NULL; i++)
+			keys[n + i] = key->per_writer ? mgrepl_writer_key(key->hash, i, MG_KEY_SHARE) :
+				mg_key_make(key->hash, MG_KEY_SHARE);
+		n += copies;
 	}
 	return n;
 }

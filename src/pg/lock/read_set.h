@@ -1,8 +1,9 @@
 /*
  * pg/lock/read_set.h - what the current SERIALIZABLE transaction has read.
  *
- * A table is read by unique key or as a whole.  The set holds at most MG_READ_KEYS_MAX keys.  When
- * it is full, the table with the most keys counts as read as a whole, and its keys are dropped.
+ * A table is read by unique key, by the value of an indexed column, or as a whole.  The set holds
+ * at most MG_READ_KEYS_MAX keys of the first two kinds.  When it is full, the table with the most
+ * keys counts as read as a whole, and its keys are dropped.
  *
  * Owner: the backend.  The set lives in TopTransactionContext, and a rollback to a savepoint
  * removes nothing from it.
@@ -45,6 +46,7 @@ typedef struct MgReadTable
 
 	MgRead		used;			/* in any way */
 	MgRead		whole;
+	MgRead		by_value;
 	bool		truncated;
 	int			n_keys;
 
@@ -65,13 +67,21 @@ extern void mgrepl_read_set_use(MgReadTable *table, MgReadWhen when);
 extern void mgrepl_read_set_add_whole(MgReadTable *table, MgReadWhen when);
 extern void mgrepl_read_set_add_key(MgReadTable *table, uint64 hash, MgReadWhen when);
 
+/* Adds the hashes of a column key and of one of its value keys (pg/capture/value_keys.h). */
+extern void mgrepl_read_set_add_value(MgReadTable *table, uint64 column, uint64 value,
+									  MgReadWhen when);
+
 extern bool mgrepl_read_set_is_empty(void);
 extern bool mgrepl_read_set_is_whole(const MgReadTable *table);
+extern bool mgrepl_read_set_has_values(const MgReadTable *table);
 
 /* The MgReadTable entries that count as used, in the current memory context. */
 extern List *mgrepl_read_set_tables(void);
 
-/* Stores a SHARE key for each read by key and returns their number.  With NULL it only counts. */
-extern uint32 mgrepl_read_set_keys(mg_key *keys);
+/*
+ * Stores the SHARE keys of all reads by key or by value, and returns their number.  With NULL it
+ * only counts.  Reads by value get the keys of the writers whose numbers are below n_writers.
+ */
+extern uint32 mgrepl_read_set_keys(mg_key *keys, int n_writers);
 
 #endif							/* MGREPL_LOCK_READ_SET_H */

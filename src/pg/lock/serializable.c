@@ -5,12 +5,13 @@
  *
  *	                  table           writer keys of the table      row
  *	 read by key      SHARE                                         SHARE
+ *	 read by value    SHARE           SHARE on the unused ones
  *	 scan             SHARE           SHARE on all
  *	 write by row     SHARE           NO KEY UPDATE on this node's  NO KEY UPDATE
  *	 write by table   NO KEY UPDATE
  *
- * No pair of strengths lets writers conflict with scans but not with each other.  A table therefore
- * has one writer key for each member.  Releases 1.1 and 1.2 know only the first column.
+ * A table has one writer key for each member.  A read by value and a write by row also have value
+ * keys and column keys (pg/capture/value_keys.h).  Releases 1.1 and 1.2 know only the first column.
  *
  * Who has read a table has KEY SHARE on its own key, too, as every writer, and so meets who has
  * changed its definition.  But while a statement on another node has reserved that, perhaps
@@ -41,7 +42,6 @@
 #include "access/xact.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
-#include "storage/lwlock.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -50,6 +50,7 @@
 
 #include "core/wire.h"
 #include "pg/capture/capture.h"
+#include "pg/capture/value_keys.h"
 #include "pg/catalog/ddl_reach.h"
 #include "pg/catalog/local_objects.h"
 #include "pg/lock/locks.h"
@@ -61,6 +62,7 @@
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
+#include "pg/node/upgrade.h"
 #include "pg/submit/handover.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/reserved.h"
@@ -303,30 +305,6 @@ upgrade_is_final(void)
 	return final;
 }
 
-/*
- * Returns the number of this node's writer key, or -1 if writes must be certified by table.  Any
- * number is correct, so a new view does not matter.  Distinct ones avoid conflicts between writers.
- */
-static int
-own_writer_number(void)
-{
-	MgShared   *s = mgrepl_shared;
-	int			number = -1;
-
-	LWLockAcquire(s->status_lock, LW_SHARED);
-	for (uint32 i = 0; i < s->n_members; i++)
-		if (s->members[i].self)
-			number = (int) i;
-	LWLockRelease(s->status_lock);
-	return upgrade_is_final() ? number : -1;
-}
-
-static mg_key
-writer_key(uint64 table, int number, mg_key_strength strength)
-{
-	return mg_key_make(mg_mix64(mg_key_get_hash(table) + 1 + number), strength);
-}
-
 /* A table that was changed on this node only may lack a unique key that readers use elsewhere. */
 static bool
 has_written_local_table(void)
@@ -349,6 +327,16 @@ unique_keys_are_stable(const MgReadTable *table, bool sends_own_key)
 		!mgrepl_local_is_incompatible(table->relid);
 }
 
+/*
+ * Returns for how many writers' numbers a read by value is certified by value.  It conflicts with
+ * all other writers of its table.  Release 1.6 sends no value keys.
+ */
+static int
+writers_by_value(void)
+{
+	return mgrepl_upgrade_is_complete() ? mgrepl_writer_count() : 0;
+}
+
 /* All keys but those of written rows, which the writeset has already.  In the current memory context. */
 static uint32
 collect_keys(mg_key **result, bool definitions)
@@ -356,22 +344,27 @@ collect_keys(mg_key **result, bool definitions)
 	List	   *tables = mgrepl_read_set_tables();
 	bool		by_row = may_use_row_keys();
 	uint32		n_written = mgrepl_capture_serializable(NULL);
-	int			writer = by_row && n_written > 0 && !has_written_local_table() ?
-		own_writer_number() : -1;
+	int			writer = by_row && n_written > 0 && !has_written_local_table() &&
+		upgrade_is_final() && mgrepl_value_keys_are_known() ? mgrepl_writer_number() : -1;
+	int			n_writers = writers_by_value();
 	Size		max = 2 * (Size) n_written + (3 + MG_MEMBERS_MAX) * (Size) list_length(tables) +
-		mgrepl_read_set_keys(NULL);
+		mgrepl_read_set_keys(NULL, n_writers) +
+		(writer >= 0 ? mgrepl_value_keys_of_columns(NULL) : 0);
 	mg_key	   *keys = MemoryContextAllocHuge(CurrentMemoryContext, max * sizeof(mg_key));
 	uint32		n = mgrepl_capture_serializable(keys);
 	ListCell   *cell;
 
 	for (uint32 i = 0; i < n_written && writer >= 0; i++)
 	{
-		keys[n++] = writer_key(keys[i], writer, MG_KEY_NO_KEY_UPDATE);
+		keys[n++] = mgrepl_writer_key(keys[i], writer, MG_KEY_NO_KEY_UPDATE);
 		keys[i] = mg_key_make(keys[i], MG_KEY_SHARE);
 	}
+	if (writer >= 0)
+		n += mgrepl_value_keys_of_columns(keys + n);
 	foreach(cell, tables)
 	{
 		const MgReadTable *table = lfirst(cell);
+		int			first_writer = mgrepl_read_set_has_values(table) ? n_writers : MG_MEMBERS_MAX;
 		mg_key		own = mg_key_make(table->own_hash, MG_KEY_KEY_SHARE);
 		bool		sends_own_key = definitions && !mgrepl_reserved_by_others(&own, 1) &&
 			!mgrepl_reserved_against_writers(table->relid);
@@ -384,11 +377,12 @@ collect_keys(mg_key **result, bool definitions)
 		}
 		if (!by_row || mgrepl_read_set_is_whole(table) ||
 			!unique_keys_are_stable(table, sends_own_key))
-			for (int i = 0; i < MG_MEMBERS_MAX; i++)
-				keys[n++] = writer_key(table->hash, i, MG_KEY_SHARE);
+			first_writer = 0;
+		for (int i = first_writer; i < MG_MEMBERS_MAX; i++)
+			keys[n++] = mgrepl_writer_key(table->hash, i, MG_KEY_SHARE);
 	}
 	if (by_row)
-		n += mgrepl_read_set_keys(keys + n);
+		n += mgrepl_read_set_keys(keys + n, n_writers);
 	mg_keys_normalize(keys, &n);
 	*result = keys;
 	return n;

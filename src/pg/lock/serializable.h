@@ -3,11 +3,13 @@
  *
  * PostgreSQL detects the conflicts between transactions of one node.  Certification detects those
  * between nodes: if one of two concurrent transactions has written what the other one has read,
- * the second to commit fails.  Decisions 0020 and 0034 have the proof.
+ * the second to commit fails.  Decisions 0020, 0034 and 0120 have the proof.
  *
- * A read by unique key covers that key value, whether or not a row has it.  Any other read covers
- * the table (read_watch.h).  A read-only transaction is certified at COMMIT, too, if it has read a
- * table.  Transactions of other isolation levels are not affected.
+ * A read by unique key, or by equality on the first column of a B-tree index, covers that value,
+ * whether or not a row has it.  Any other read covers the table (read_watch.h).
+ *
+ * A read-only transaction is certified at COMMIT, too, if it has read a table.  Transactions of
+ * other isolation levels are not affected.
  */
 #ifndef MGREPL_SERIALIZABLE_H
 #define MGREPL_SERIALIZABLE_H

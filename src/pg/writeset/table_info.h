@@ -91,6 +91,7 @@ typedef struct MgRelInfo
 	AttrNumber *identity_columns;
 
 	struct MgRelKeys *keys;		/* pg/capture/keys.h */
+	struct MgValueKeys *value_keys; /* pg/capture/value_keys.h; NULL until SERIALIZABLE needs it */
 
 	int			n_depends;
 	int			cap_depends;
