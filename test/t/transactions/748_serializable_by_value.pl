@@ -84,6 +84,13 @@ is(outcome('INSERT INTO t VALUES (3006, 7)', of_customer(7)),
 is(outcome(of_customer(1), "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; $first"),
 	'committed', 'a writer of another isolation level does not count');
 
+for my $session ($reader, $writer)
+{
+	run($session, 'SET mgrepl.mode = optimistic');
+	is_by_value(of_customer(1), $other, $first);
+	run($session, 'RESET mgrepl.mode');
+}
+
 # ---- the forms of a read ----
 
 run($reader, 'PREPARE by_customer (int) AS ' . of_customer('$1'));
@@ -121,7 +128,14 @@ is_by_value('SELECT FROM p WHERE part = 2 AND customer = 1',
 
 my $has_icu = $c->sql(1, q{SELECT count(*) FROM pg_collation WHERE collprovider = 'i'}) > 0;
 
-$c->sql(1, q{CREATE TYPE mood AS ENUM ('sad', 'glad')});
+$c->sql(1, <<'SQL');
+CREATE TYPE mood AS ENUM ('sad', 'glad');
+CREATE FUNCTION abs_order(int, int) RETURNS int IMMUTABLE RETURN btint4cmp(abs($1), abs($2));
+CREATE FUNCTION abs_equal(int, int) RETURNS bool IMMUTABLE STRICT LANGUAGE plpgsql
+	AS 'BEGIN RETURN abs($1) = abs($2); END';
+CREATE OPERATOR === (FUNCTION = abs_equal, LEFTARG = int, RIGHTARG = int);
+CREATE OPERATOR CLASS abs_ops FOR TYPE int USING btree AS OPERATOR 3 ===, FUNCTION 1 abs_order;
+SQL
 $c->sql(1, q{CREATE COLLATION folding (provider = icu, locale = 'und-u-ks-level2', deterministic = off)})
   if $has_icu;
 
@@ -136,6 +150,7 @@ for my $case (
 	[ 'mood', '', q{= 'sad'}, 'glad', 'sad' ],
 	[ 'text COLLATE folding', '', q{= 'a'}, 'b', 'A' ],
 	[ 'text', 'COLLATE folding', q{= 'a' COLLATE folding}, undef, 'A' ],
+	[ 'int', 'abs_ops', '=== 1', undef, '-1' ],
 	[ 'date', '', q{= timestamp '2020-01-01'}, undef, '2020-01-01' ],
 	[ 'money', '', q{= '1'}, undef, '1' ])
 {
@@ -173,6 +188,10 @@ is_by_value($read, $disjoint, $conflicting);
 rolling(2, 'DROP INDEX by_a');
 is(outcome($read, $conflicting), '40001', 'an index that the writer has dropped');
 rolling(1, 'DROP INDEX by_a');
+
+rolling(1, $_) for 'ALTER TABLE r ADD COLUMN b int DEFAULT 0', 'CREATE INDEX by_b ON r (b)';
+is(outcome('SELECT FROM r WHERE b = 0', $disjoint), '40001', 'a column that only the reader has');
+rolling(1, $_) for 'DROP INDEX by_b', 'ALTER TABLE r DROP COLUMN b';
 
 # ---- indexes that change meanwhile ----
 
