@@ -3,8 +3,9 @@
 # order of names in the lists at the end, say who came before whom: there is no circle.  The
 # same judge finds one at REPEATABLE READ.
 #
-# A second workload reads by either of two unique keys.  Its lists are absent until their first
-# append, and it moves on to new lists as the cluster commits, so that many reads find no row.
+# A second workload reads by either of two unique keys, or through a plain index.  Its lists are
+# absent until their first append, and it moves on to new lists as the cluster commits, so that many
+# reads find no row.
 #
 #   MG_SEED=4711    these transactions once more, as far as time allows
 #   MGREPL_LONG=1   more of them
@@ -28,7 +29,8 @@ my @keys = map { my $t = $_; map { "l$t.$_" } 1 .. 3 } 1 .. 5;
 my $c = MgCluster->new(nodes => 3, fixed_leader => 1, calm => 1, conf => "mgrepl.gcache_size = '64MB'\nmgrepl.ddl_idle_timeout = 0\nmgrepl.ddl_wait_timeout = 0\n", setup => join '', map { qq{
 CREATE TABLE l$_ (id int PRIMARY KEY, names text NOT NULL DEFAULT '');
 INSERT INTO l$_ SELECT generate_series(1, 3);
-CREATE TABLE k$_ (id int PRIMARY KEY, code text UNIQUE, names text NOT NULL);
+CREATE TABLE k$_ (id int PRIMARY KEY, code text UNIQUE, names text NOT NULL, tag int);
+CREATE INDEX ON k$_ (tag);
 } } 1 .. 5);
 my $dir = PostgreSQL::Test::Utils::tempdir();
 
@@ -46,13 +48,14 @@ my %absent = (
 	read   => sub {
 		my ($t, $id) = @_;
 		my $where = any_of("id = $id", "id = ${id}::bigint", "code = 'c' || ${id}::text", "id IN (-1, $id)",
-			"id = -1 OR code = 'c' || ${id}::text", "id = (SELECT $id)", "id + 0 = $id");
+			"id = -1 OR code = 'c' || ${id}::text", "id = (SELECT $id)", "id + 0 = $id",
+			"tag = $id", "tag IN (-1, $id)", "id = -1 OR tag = $id");
 
 		"$id || ' ' || coalesce((SELECT names FROM $t WHERE $where), '')";
 	},
 	append => sub {
 		my ($t, $id, $name) = @_;
-		my $row = "($id, 'c' || $id, '$name,')";
+		my $row = "($id, 'c' || $id, '$name,', $id)";
 		my $append = "UPDATE SET names = $t.names || '$name,'";
 
 		any_of("INSERT INTO $t VALUES $row ON CONFLICT (id) DO $append",
