@@ -57,7 +57,7 @@ sub _write
 	  . "INSERT INTO changes SELECT id, '$name', old_bucket, new_bucket FROM c;";
 }
 
-# Returns a name and the SQL.  The label of a transaction that inserts a row for certain has a "+".
+# Returns a label and the SQL.  The label is the name, with a "+" if a row is certain to be written.
 sub _transaction
 {
 	my ($level, $number, $base) = @_;
@@ -211,7 +211,8 @@ sub _faults
 	push @faults, map { "$_ was acknowledged and is lost" } grep { !$has_written{$_} }
 	  map { $_->{label} =~ /(.+)[+]/x } $self->{bank}->succeeded('history');
 	push @faults, map { "$_ got 40001 and is committed" } grep { $has_written{$_} }
-	  map { $_->{label} =~ /(\w+)/x } grep { $_->{state} eq '40001' } $self->{bank}->failed('history');
+	  map { $_->{label} =~ /(\w+)/x }
+	  grep { $_->{state} eq '40001' } $self->{bank}->failed('history');
 	return @faults;
 }
 
@@ -221,9 +222,11 @@ sub check
 	my ($self, $name) = @_;
 	my @events = $self->in_cycles($self->{level});
 
-	note(scalar $self->{bank}->succeeded('history'), " commits\n", $self->{bank}->errors('history'));
+	note(scalar $self->{bank}->succeeded('history'), " commits\n",
+		$self->{bank}->errors('history'));
 	is(join("\n", $self->_faults), '', "$name: no dirty read, lost update or false answer");
-	is(scalar @events, 0, "$name: no cycle of dependencies") or diag(join ' ', splice @events, 0, 50);
+	is(scalar @events, 0, "$name: no cycle of dependencies")
+	  or diag(join ' ', splice @events, 0, 50);
 	return;
 }
 

@@ -74,7 +74,8 @@ my $first = 'UPDATE t SET v = v + 1 WHERE id = 2';
 is_by_value(of_customer(1), $other, $_) for $first, 'INSERT INTO t VALUES (3000, 1)',
   'UPDATE t SET customer = NULL WHERE id = 3000', 'UPDATE t SET customer = 1 WHERE id = 3000',
   'UPDATE t SET customer = 9 WHERE id = 3000', 'DELETE FROM t WHERE id = 3';
-is_by_value(of_customer(-1), 'INSERT INTO t VALUES (3001, NULL)', 'INSERT INTO t VALUES (3002, -1)');
+is_by_value(of_customer(-1), 'INSERT INTO t VALUES (3001, NULL)',
+	'INSERT INTO t VALUES (3002, -1)');
 is(outcome(of_customer(1), "SAVEPOINT a; INSERT INTO t VALUES (3003, 1); ROLLBACK TO a; $other"),
 	'committed', 'a change that was rolled back does not count');
 is(outcome('INSERT INTO t VALUES (3004, 7, 1)', 'INSERT INTO t VALUES (3005, 7, 1)'),
@@ -105,8 +106,10 @@ is_by_value($_, $other, $first) for 'EXECUTE by_customer (1)',
   'UPDATE t SET v = 1 WHERE customer = 1 AND v < -5';
 is_by_value('SELECT v FROM t WHERE shop = 5', $other, 'INSERT INTO t VALUES (3007, 0, 5, -1)');
 is_by_value('SELECT b FROM lines WHERE a = 1', map { "INSERT INTO lines VALUES ($_, 1)" } 2, 1);
-is_by_value('SELECT FROM lines WHERE a = 1 AND b = 3', map { "INSERT INTO lines VALUES (1, $_)" } 2, 3);
-is_by_value('SELECT FROM keyless WHERE customer = 1', map { "INSERT INTO keyless VALUES ($_)" } 2, 1);
+is_by_value('SELECT FROM lines WHERE a = 1 AND b = 3',
+	map { "INSERT INTO lines VALUES (1, $_)" } 2, 3);
+is_by_value('SELECT FROM keyless WHERE customer = 1',
+	map { "INSERT INTO keyless VALUES ($_)" } 2, 1);
 is(outcome("SELECT v FROM t WHERE $_", $other), '40001', "a scan: $_")
   for 'customer < 2', 'customer IS NULL', 'customer + 0 = 1', 'customer = 1.0', 'v = 77',
   'customer = 1 OR v = 77';
@@ -136,7 +139,8 @@ CREATE FUNCTION abs_equal(int, int) RETURNS bool IMMUTABLE STRICT LANGUAGE plpgs
 CREATE OPERATOR === (FUNCTION = abs_equal, LEFTARG = int, RIGHTARG = int);
 CREATE OPERATOR CLASS abs_ops FOR TYPE int USING btree AS OPERATOR 3 ===, FUNCTION 1 abs_order;
 SQL
-$c->sql(1, q{CREATE COLLATION folding (provider = icu, locale = 'und-u-ks-level2', deterministic = off)})
+$c->sql(1,
+	q{CREATE COLLATION folding (provider = icu, locale = 'und-u-ks-level2', deterministic = off)})
   if $has_icu;
 
 # Each case has a type, the index's options, a condition, and values that fail and satisfy it.
@@ -202,7 +206,8 @@ run($writer, "$begin; $conflicting");
 $c->sql(2, 'ALTER INDEX by_a RENAME TO renamed');
 $c->settle;
 run($reader, "$begin; $read");
-is(commit($reader) . ' ' . commit($writer), 'committed 40001', 'an index is renamed beside the writer');
+is(commit($reader) . ' ' . commit($writer), 'committed 40001',
+	'an index is renamed beside the writer');
 is_by_value($read, $disjoint, $conflicting);
 
 # The reader is open before the statement, and the writer begins after it.

@@ -21,8 +21,16 @@ my @pending;
 
 sub any_node { return 1 + int rand $c->size; }
 
-sub wait_for_all
+# Causes the next fault, and waits until the cluster has recovered.
+sub fault
 {
+	my $i = any_node();
+	my $provider = $c->provider_pid($i);
+
+	@pending = shuffle $c->faults if !@pending;
+	my $fault = shift @pending;
+	$c->fault($fault, $i);
+	$c->wait_new_provider($i, $provider) if $fault eq 'provider';
 	$c->wait_synced($_) for $c->all;
 	$c->wait_size($c->size);
 	return;
@@ -31,8 +39,8 @@ sub wait_for_all
 # The nodes build and drop an index at different times, beside open transactions.
 sub replace_index
 {
-	for my $sql ('DROP INDEX CONCURRENTLY by_bucket', 'CREATE INDEX CONCURRENTLY fresh ON items (bucket)',
-		'ALTER INDEX fresh RENAME TO by_bucket')
+	for my $sql ('DROP INDEX CONCURRENTLY by_bucket',
+		'CREATE INDEX CONCURRENTLY fresh ON items (bucket)', 'ALTER INDEX fresh RENAME TO by_bucket')
 	{
 		$c->sql(any_node(), $sql);
 		$c->settle;
@@ -47,9 +55,7 @@ for my $level ('SERIALIZABLE', 'REPEATABLE READ', 'READ COMMITTED')
 	$history->wait_more(200);
 	for my $round (1 .. $faults)
 	{
-		@pending = shuffle $c->faults if !@pending;
-		$c->fault(shift @pending, any_node());
-		wait_for_all();
+		fault();
 		$history->wait_more(50);
 		replace_index() if $round % 4 == 1;
 		$history->wait_more(50);
