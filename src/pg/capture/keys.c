@@ -1396,7 +1396,7 @@ mgrepl_keys_hasher(Form_pg_attribute att)
 	MgKeyColumn column = describe_column(att->attnum, att->atttypid, att->attcollation);
 	MgKeyColumn *hasher;
 
-	if (column.form == MG_HASH_NONE ||
+	if (column.form == MG_HASH_NONE || column.form == MG_HASH_LABEL ||
 		(getBaseType(att->atttypid) >= FirstNormalObjectId && may_call_users(&column, 1)))
 		return NULL;
 	hasher = palloc(sizeof(MgKeyColumn));

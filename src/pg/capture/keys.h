@@ -176,6 +176,7 @@ extern List *mgrepl_keys_lookups(const MgRelKeys *keys, Relation rel);
 /*
  * Describes how to hash a column under its own collation, for an MgLookupKey of that column alone.
  * Returns NULL if there is no such hash, or if it may call a function that is not written in C.
+ * The same goes for an enum: it is hashed by its label, which can be renamed beside a reader.
  */
 extern struct MgKeyColumn *mgrepl_keys_hasher(Form_pg_attribute att);
 

@@ -151,7 +151,6 @@ for my $case (
 	[ 'char(4)', '', q{= 'a '}, 'b', 'a' ],
 	[ 'varchar', 'varchar_pattern_ops', q{= 'a'}, 'a ', 'a' ],
 	[ 'numeric[]', '', q{= '{1.0}'}, '{2}', '{1}' ],
-	[ 'mood', '', q{= 'sad'}, 'glad', 'sad' ],
 	[ 'text COLLATE folding', '', q{= 'a'}, 'b', 'A' ],
 	[ 'text', 'COLLATE folding', q{= 'a' COLLATE folding}, undef, 'A' ],
 	[ 'int', 'abs_ops', '=== 1', undef, '-1' ],
@@ -168,6 +167,11 @@ for my $case (
 	is(outcome($read, "INSERT INTO e VALUES ('$equal')"), '40001', "$type $options: equal");
 	$c->sql(1, 'DROP TABLE e');
 }
+
+# A label can be renamed on the reader's node while the reader commits, so it is no safe key.
+$c->sql(1, 'CREATE TABLE e (a mood); CREATE INDEX ON e (a)');
+is(outcome(q{SELECT FROM e WHERE a = 'sad'}, q{INSERT INTO e VALUES ('glad')}),
+	'40001', 'a scan: an enum');
 
 # ---- indexes that differ between the nodes ----
 
