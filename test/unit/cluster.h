@@ -59,6 +59,8 @@ typedef struct host
 	mg_seqno	flush_wanted;	/* the node has asked for a flush up to here */
 	mg_seqno	delivered;
 	mg_seqno	committed;
+	mg_seqno	depends;		/* of the last writeset that it had to apply */
+	uint16_t	ws_flags;		/* for submit() */
 	mg_seqno	granted_after;	/* the seqno that its last lock grant has named */
 	bool		busy[SLOTS];
 	mg_seqno	seen[SLOTS];
@@ -299,6 +301,8 @@ run_effects(world *w, int i)
 						h->delivered = e->seqno;
 					else
 						agree(w, i, e);
+					if (e->kind == MG_DELIVER_REMOTE)
+						h->depends = e->depends;
 					if (h->refuses && h->stuck == 0 && e->kind == MG_DELIVER_REMOTE)
 						h->stuck = e->seqno;
 					if (e->kind == MG_DELIVER_OUTCOME)
@@ -471,6 +475,7 @@ submit(world *w, int i, int slot, uint64_t keys)
 	for (uint32_t j = 0; j < n; j++)
 		k[j] = mg_key_make(mg_mix64(1 + chance(w, keys)) << 2, (mg_key_strength) chance(w, 4));
 	mg_keys_normalize(k, &n);
+	hd.flags = h->ws_flags;
 	hd.last_seen = h->committed;
 	hd.trx_id = ++h->next_trx;
 	hd.n_keys = n;

@@ -354,6 +354,14 @@ deliver_writeset(mg_node *node, mg_entry *e, mg_work *work)
 		result.depends = mg_max_seqno(result.depends, seen < node->prepared_end ? seen : node->prepared_end);
 		if (ends_prepared(ws))
 			node->prepared_end = e->seqno;
+
+		/*
+		 * A row can use a new label of an enum without a key in common with that DDL.  Catalogs
+		 * ignore the transaction's snapshot, so last_seen does not limit this dependency.
+		 */
+		result.depends = mg_max_seqno(result.depends, node->last_statement);
+		if ((ws->header.flags & MG_WS_STATEMENT) != 0)
+			node->last_statement = e->seqno;
 	}
 	if (e->seqno <= node->position)
 		return true;			/* its effects are in the data already */

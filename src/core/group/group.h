@@ -571,6 +571,7 @@ struct mg_node
 	mg_seqno	stamped_upto;	/* stamps seen so far decide up to here */
 	mg_seqno_queue stamped_failed; /* failed by stamp, at or below known_upto, not delivered yet */
 	mg_seqno	prepared_end;	/* the last one that has ended a prepared transaction, 0: none */
+	mg_seqno	last_statement; /* the last one that has passed with DDL, 0: none */
 	mg_seqno_queue own_failed;	/* failed here, not named by a delivered stamp */
 	mg_seqno	tail_cert_upto;	/* of the last entry in the queue */
 	mg_seqno	tail_floor;
