@@ -58,6 +58,8 @@ my $imported  = "$index; CREATE TABLE \@_new (LIKE \@); INSERT INTO \@_new VALUE
 my $attach    = 'ALTER TABLE @ ATTACH PARTITION @_new FOR VALUES FROM (-9) TO (0)';
 my $other     = 'CREATE TABLE @_other (id int PRIMARY KEY, v int); INSERT INTO @_other SELECT generate_series(0, 9), 0';
 my $reference = 'ADD CONSTRAINT f FOREIGN KEY (v) REFERENCES @_other';
+my $callers   = q{CREATE FUNCTION @_inner() RETURNS int RETURN 1;
+	CREATE FUNCTION @_outer() RETURNS int LANGUAGE sql AS 'SELECT @_inner()'; ALTER TABLE @ ALTER v SET DEFAULT @_outer()};
 my $check     = 'ALTER TABLE TARGET ADD CONSTRAINT c CHECK (gate(k) > 0)';
 
 my %dml         = (setup => $index, shapes => 'ordinary partitioned', forms => 'alone transaction prepared unconfirmed');
@@ -102,6 +104,11 @@ my %kinds    = (
 	'second-foreign-key'   => { %referenced, sql => 'CREATE TABLE @_new (id int REFERENCES TARGET)', inner => '' },
 	'domain-check' => { %rewrite, setup => 'CREATE DOMAIN @_domain int; ALTER TABLE @ ALTER k TYPE @_domain',
 		sql => 'ALTER DOMAIN @_domain ADD CHECK (gate(VALUE) > 0)', inner => 'origin' },
+	'enum-label'   => { %rewrite, setup => q{CREATE TYPE @_enum AS ENUM ('a'); ALTER TABLE @ ADD e @_enum},
+		sql => q{ALTER TYPE @_enum ADD VALUE 'b'}, inner => '' },
+	'function'     => { %rewrite, setup => $callers, sql => 'CREATE OR REPLACE FUNCTION @_inner() RETURNS int RETURN 2', inner => '' },
+	'attribute'    => { shapes => 'ordinary', setup => 'CREATE TYPE @_row AS (a int)', sql => 'ALTER TYPE @_row ADD ATTRIBUTE b int', inner => '' },
+	'aggregate'    => { shapes => 'ordinary', sql => 'CREATE AGGREGATE @_sum(int) (sfunc = int4pl, stype = int)', inner => '' },
 	'column-type'      => { %rewrite, sql => 'ALTER TABLE @ ALTER v TYPE bigint' },
 	'volatile-column'  => { %rewrite, sql => 'ALTER TABLE @ ADD w float DEFAULT random()' },
 	'generated-column' => { %rewrite, sql => 'ALTER TABLE @ ADD w int GENERATED ALWAYS AS (v + 1) STORED' },
@@ -146,9 +153,15 @@ our @small_work = (
 	[ 'ALTER TABLE small_NODE ADD @ int DEFAULT 1', 'ALTER TABLE small_NODE DROP @' ],
 	[ 'BEGIN', 'UPDATE unrelated SET v = v + 1 WHERE id = NODE', q{PREPARE TRANSACTION '@'}, q{COMMIT PREPARED '@'} ],
 	[ 'CREATE SCHEMA @', 'DROP SCHEMA @' ],
+	[ q{CREATE TYPE @ AS ENUM ('a')}, 'CREATE TABLE @_user (e @)', q{ALTER TYPE @ ADD VALUE 'b'}, 'DROP TYPE @ CASCADE', 'DROP TABLE @_user' ],
+	[ 'CREATE TYPE @ AS (a int)', 'ALTER TYPE @ ADD ATTRIBUTE b int', 'CREATE TYPE @_range AS RANGE (subtype = int)', 'DROP TYPE @, @_range' ],
+	[ 'CREATE FUNCTION @() RETURNS int RETURN 1', q{CREATE FUNCTION @_user() RETURNS int LANGUAGE sql AS 'SELECT @()'},
+		'CREATE OR REPLACE FUNCTION @() RETURNS int RETURN 2', 'DROP FUNCTION @, @_user' ],
+	[ 'CREATE AGGREGATE @(int) (sfunc = int4pl, stype = int)', 'DROP AGGREGATE @(int)' ],
 	[ 'CREATE ROLE @', 'GRANT pg_monitor TO @', 'DROP ROLE @' ]);
 
-our $cleanup = 'DROP TABLE IF EXISTS @, @_new, @_other CASCADE; DROP DOMAIN IF EXISTS @_domain';
+our $cleanup = 'DROP TABLE IF EXISTS @, @_new, @_other CASCADE; DROP TYPE IF EXISTS @_domain;
+	DROP TYPE IF EXISTS @_enum; DROP TYPE IF EXISTS @_row';
 
 sub _cases_of
 {

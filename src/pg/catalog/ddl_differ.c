@@ -864,14 +864,17 @@ mgrepl_differ_require_label(List *relids)
 
 	foreach(lc, relids)
 	{
-		Relation	rel = relation_open(lfirst_oid(lc), AccessShareLock);
+		Relation	rel;
 
+		if (get_rel_relkind(lfirst_oid(lc)) != RELKIND_PARTITIONED_TABLE)
+			continue;
+		rel = relation_open(lfirst_oid(lc), AccessShareLock);
 		if (OidIsValid(type_without_place(rel)))
 			ereport(ERROR,
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 					 errmsg("cannot add a label to an enum type by which table \"%s\" is partitioned by hash", RelationGetRelationName(rel)),
 					 errdetail("Partition routing would depend on the OID of the label, which differs between nodes."),
 					 errhint("Use list partitioning for the table.")));
-		relation_close(rel, NoLock);
+		relation_close(rel, AccessShareLock);
 	}
 }

@@ -199,6 +199,12 @@ attached_index(Node *stmt)
 	return cmd != NULL && cmd->subtype == AT_AttachPartition ? castNode(PartitionCmd, cmd->def)->name : NULL;
 }
 
+bool
+mgrepl_ddl_adds_label(const Node *stmt)
+{
+	return IsA(stmt, AlterEnumStmt) && ((const AlterEnumStmt *) stmt)->oldVal == NULL;
+}
+
 static Reach
 reach_of(Node *stmt)
 {
@@ -220,8 +226,9 @@ reach_of(Node *stmt)
 			return names_rows(((RenameStmt *) stmt)->renameType) ? REACH_NAMES : REACH_NONE;
 		case T_AlterObjectSchemaStmt:
 			return names_rows(((AlterObjectSchemaStmt *) stmt)->objectType) ? REACH_NAMES : REACH_NONE;
-		case T_AlterDomainStmt:
 		case T_AlterEnumStmt:
+			return mgrepl_ddl_adds_label(stmt) ? REACH_NONE : REACH_NAMES;
+		case T_AlterDomainStmt:
 		case T_AlterTypeStmt:
 			return REACH_NAMES;
 		default:
@@ -298,23 +305,31 @@ note_user(const ObjectAddress *object, Oid schema, void *used)
 	return is_array;
 }
 
-bool
-mgrepl_ddl_changes_used_type(Node *stmt)
+List *
+mgrepl_ddl_changed_row_types(Node *stmt)
 {
 	List	   *types = changed_row_types(stmt);
-	bool		used = false;
 	ListCell   *lc;
 	ListCell   *heir;
 
 	foreach(lc, IsA(stmt, RenameStmt) && ((RenameStmt *) stmt)->renameType == OBJECT_COLUMN ? mgrepl_ddl_objects_of(stmt) : NIL)
 		foreach(heir, find_all_inheritors(((ObjectAddress *) lfirst(lc))->objectId, NoLock, NULL))
 			types = with_row_type(types, lfirst_oid(heir));
+	return types;
+}
+
+bool
+mgrepl_ddl_changes_used_type(Node *stmt)
+{
+	List	   *types = mgrepl_ddl_changed_row_types(stmt);
+	bool		used = false;
+
 	if (types != NIL)
 		mgrepl_ddl_follow_dependents(types, note_user, &used);
 	return used;
 }
 
-/* A type that is made of a row type makes the other statement wait for all, by the function above. */
+/* A type that is made of a row type is one of its users, whose names the other statement takes. */
 bool
 mgrepl_ddl_gives_rows_as_values(const CreateTableAsStmt *stmt)
 {
@@ -457,6 +472,29 @@ visit(const ObjectAddress *object, Oid schema, void *arg)
 		return true;
 	tables->relids = list_append_unique_oid(tables->relids, relid);
 	return !tables->stop;
+}
+
+/* Notes the tables whose rows can contain values of these objects, or depend on their names. */
+static void
+note_tables_with_values(Tables *tables, List *start)
+{
+	if (start != NIL)
+		mgrepl_ddl_follow_dependents(start, visit, tables);
+
+	/* A value of a table's row type has what changes in it, too; the list grows. */
+	for (int i = 0; i < list_length(tables->relids); i++)
+		mgrepl_ddl_follow_dependents(with_row_type(NIL, list_nth_oid(tables->relids, i)), visit,
+									 tables);
+}
+
+List *
+mgrepl_ddl_tables_with_enum(Node *stmt)
+{
+	Tables		tables = {.stop = true};
+
+	note_tables_with_values(&tables, mgrepl_ddl_objects_of(stmt));
+	list_sort(tables.relids, list_oid_cmp);
+	return tables.relids;
 }
 
 List *
@@ -624,12 +662,7 @@ mgrepl_ddl_reached(Node *stmt, List **held)
 	foreach(lc, start)
 		if (((ObjectAddress *) lfirst(lc))->classId == RelationRelationId)
 			note_table_of_key(&tables, ((ObjectAddress *) lfirst(lc))->objectId);
-	if (start != NIL)
-		mgrepl_ddl_follow_dependents(start, visit, &tables);
-
-	/* A value of a table's row type has what changes in it, too; the list grows. */
-	for (int i = 0; i < list_length(tables.relids); i++)
-		mgrepl_ddl_follow_dependents(with_row_type(NIL, list_nth_oid(tables.relids, i)), visit, &tables);
+	note_tables_with_values(&tables, start);
 	tables.relids = list_concat_unique_oid(tables.relids, rekeyed(stmt, tables.relids));
 	list_sort(tables.relids, list_oid_cmp);
 	*held = tables.relids;

@@ -19,6 +19,15 @@ extern List *mgrepl_ddl_objects_of(Node *stmt);
  */
 extern List *mgrepl_ddl_reached(Node *stmt, List **held);
 
+/* ALTER TYPE ... ADD VALUE reaches no table, because all rows keep their meaning. */
+extern bool mgrepl_ddl_adds_label(const Node *stmt);
+
+/* The tables (OIDs) whose rows can contain the enum that the statement alters. */
+extern List *mgrepl_ddl_tables_with_enum(Node *stmt);
+
+/* The row types whose attributes it changes, and those of views that it renames (ObjectAddress). */
+extern List *mgrepl_ddl_changed_row_types(Node *stmt);
+
 /*
  * It changes the columns of a table whose row type other objects have: any statement may come to
  * these by way of them.

@@ -394,13 +394,13 @@ call_as_other_nodes(const DdlCall *call)
 
 /* What the statement has made is looked at, which tells more than its text. */
 static void
-require_common_places(Node *parsetree, const DdlPlan *plan, List *placed, const List *made)
+require_common_places(Node *parsetree, List *placed, const List *made)
 {
 	mgrepl_differ_require_places(placed);
 	if (IsA(parsetree, CreateStmt) || IsA(parsetree, CreateSchemaStmt))
 		mgrepl_differ_require_partitions(made);
-	else if (IsA(parsetree, AlterEnumStmt) && ((AlterEnumStmt *) parsetree)->oldVal == NULL)
-		mgrepl_differ_require_label(plan->reached);
+	else if (mgrepl_ddl_adds_label(parsetree))
+		mgrepl_differ_require_label(mgrepl_ddl_tables_with_enum(parsetree));
 }
 
 /* A function that the statement calls can change search_path before the relation is made. */
@@ -472,7 +472,7 @@ mgrepl_ddl_call_planned(const DdlCall *call, const DdlPlan *plan)
 			mgrepl_ddl_unlock_indexes(locked);
 			mgrepl_ddl_script_has_run(call->pstmt->utilityStmt);
 			mgrepl_ddl_settle_attached(call->pstmt->utilityStmt);
-			require_common_places(call->pstmt->utilityStmt, plan, placed, made);
+			require_common_places(call->pstmt->utilityStmt, placed, made);
 			mgrepl_ddl_require_common_references(CreateCommandName(call->pstmt->utilityStmt), made);
 		}
 		else

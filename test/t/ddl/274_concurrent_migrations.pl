@@ -208,7 +208,7 @@ start_waiting($one, 'ALTER TABLE u ADD z int; COMMIT');
 is(state_of($far->run('COMMIT')) . state_of($one->finish), 'okok', 'GRANT stops no writer');
 
 for ([ 'parent VALUES (1)', 'ALTER TABLE u DROP CONSTRAINT link' ],
-	[ 't DEFAULT VALUES', q{ALTER TYPE mood ADD VALUE 'b'} ])
+	[ 't DEFAULT VALUES', q{ALTER TYPE mood RENAME VALUE 'a' TO 'b'} ])
 {
 	my ($row, $sql) = @$_;
 	must($far, "BEGIN; INSERT INTO $row");

@@ -23,6 +23,7 @@
 #include "pg/ddl/plan/statement_type.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
+#include "pg/node/upgrade.h"
 #include "pg/submit/reservation.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/key_hash.h"
@@ -37,6 +38,10 @@ add_reached_keys(DdlPlan *plan, Node *parsetree)
 
 	plan->lets_lock_rows = false;	/* the row keys of these tables can change */
 	plan->reached = mgrepl_ddl_reached(parsetree, &plan->held);
+
+	/* In release 1.6, appliers lock these tables, and their keys order a row after its label. */
+	if (mgrepl_ddl_adds_label(parsetree) && !mgrepl_upgrade_is_complete())
+		plan->reached = plan->held = mgrepl_ddl_tables_with_enum(parsetree);
 	foreach(lc, mgrepl_ddl_tops_first(plan->reached))
 	{
 		if (plan->n_keys > DDL_KEYS_MAX)
@@ -187,7 +192,8 @@ classify(DdlPlan *plan, Node *parsetree)
 		add_reached_keys(plan, parsetree);
 		plan->everything |= plan->n_keys > DDL_KEYS_MAX;
 		narrow(plan, parsetree);
-		plan->wide |= mgrepl_ddl_changes_used_type(parsetree);
+		if (!plan->wide && mgrepl_ddl_changes_used_type(parsetree))
+			plan->wide = !plan->by_name || !try_keys(plan, parsetree, mgrepl_ddl_take_row_types);
 		if (!plan->wide && !plan->keeps_names && !plan->apart)
 		{
 			mgrepl_ddl_on_schemas_used(plan, plan->text);

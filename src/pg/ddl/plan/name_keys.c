@@ -144,15 +144,6 @@ has_type(Oid namespace, const char *name)
 	return SearchSysCacheExists2(TYPENAMENSP, CStringGetDatum(name), ObjectIdGetDatum(namespace));
 }
 
-/* A call can mean a function or a cast, so either could change the meaning of an existing name. */
-bool
-mgrepl_ddl_take_new_name(DdlPlan *plan, Oid namespace, const char *name)
-{
-	add_name_in(plan, namespace, name, MG_KEY_UPDATE);
-	return !IsCatalogNamespace(namespace) && !has_function(PG_CATALOG_NAMESPACE, name) &&
-		!has_type(PG_CATALOG_NAMESPACE, name);
-}
-
 char *
 mgrepl_ddl_name_of_object(const ObjectAddress *object)
 {
@@ -235,6 +226,28 @@ mgrepl_ddl_add_schema_defaults(DdlPlan *plan, const char *schema, mg_key_strengt
 
 /* ---- mentions ---- */
 
+static void
+share_schema(DdlPlan *plan, const char *name)
+{
+	if (name != NULL && !IsReservedName(name) && OidIsValid(get_namespace_oid(name, true)))
+		mgrepl_ddl_add_key(plan, mgrepl_key_hash_table(name, ""), MG_KEY_KEY_SHARE);
+}
+
+/* A function that the statement runs as the user or as a table's owner can search "$user". */
+static void
+share_schemas_of_roles(DdlPlan *plan)
+{
+	List	   *roles = list_make1_oid(GetUserId());
+	ListCell   *cell;
+
+	foreach(cell, plan->stopped)
+		roles = list_append_unique_oid(roles, GetSysCacheOid1(RELOID, Anum_pg_class_relowner,
+															  ObjectIdGetDatum(lfirst_oid(cell))));
+	foreach(cell, roles)
+		share_schema(plan, GetUserNameFromId(lfirst_oid(cell), true));
+	list_free(roles);
+}
+
 /* A schema of search_path that is absent or unusable now could hide objects from an applier. */
 static void
 share_path(DdlPlan *plan, const Oid *path, int n, bool creates)
@@ -254,7 +267,10 @@ share_path(DdlPlan *plan, const Oid *path, int n, bool creates)
 		for (int i = 0; i < n; i++)
 			is_used |= path[i] == schema;
 		if (!is_used)
+		{
 			mgrepl_ddl_add_key(plan, mgrepl_key_hash_object(name, ""), MG_KEY_KEY_SHARE);
+			share_schema(plan, name);	/* a table's owner may be able to use it */
+		}
 		else if (creates)
 			mgrepl_ddl_add_schema_defaults(plan, name, MG_KEY_KEY_SHARE);
 	}
@@ -287,6 +303,28 @@ share_in_path(DdlPlan *plan, const Oid *path, int n, const char *name)
 			add_name_in(plan, path[i], name, MG_KEY_KEY_SHARE);
 }
 
+/* A function that sets search_path can find its names in any schema that it mentions. */
+static void
+share_own_path(DdlPlan *plan, const List *words)
+{
+	bool		sets_path = false;
+	List	   *schemas = NIL;
+	ListCell   *cell;
+	ListCell   *schema;
+
+	foreach(cell, words)
+		sets_path |= strcmp(((MgWord *) lfirst(cell))->name, "search_path") == 0;
+	foreach(cell, sets_path ? words : NIL)
+		schemas = list_append_unique_oid(schemas,
+										 get_namespace_oid(((MgWord *) lfirst(cell))->name, true));
+	foreach(schema, list_delete_oid(schemas, InvalidOid))
+	{
+		share_schema(plan, get_namespace_name(lfirst_oid(schema)));
+		foreach(cell, words)
+			share_in_path(plan, &lfirst_oid(schema), 1, ((MgWord *) lfirst(cell))->name);
+	}
+}
+
 void
 mgrepl_ddl_share_mentioned(DdlPlan *plan, Node *parsetree)
 {
@@ -298,6 +336,7 @@ mgrepl_ddl_share_mentioned(DdlPlan *plan, Node *parsetree)
 
 	n = Min(n, fetch_search_path_array(path, n));
 	share_path(plan, path, n, creates);
+	share_schemas_of_roles(plan);
 	plan->wide |= !mgrepl_ddl_words_of(plan->text, !IsA(parsetree, CommentStmt), &words);
 	foreach(cell, words)
 	{
@@ -312,6 +351,8 @@ mgrepl_ddl_share_mentioned(DdlPlan *plan, Node *parsetree)
 		else
 			share_in_path(plan, path, n, word->name);
 	}
+	if (IsA(parsetree, CreateFunctionStmt) || IsA(parsetree, AlterFunctionStmt))
+		share_own_path(plan, words);
 	list_free_deep(words);
 	pfree(path);
 }
@@ -395,12 +436,13 @@ take_with_dependents(DdlPlan *plan, const RangeVar *name, bool cascades)
 }
 
 static bool
-take_new_name(DdlPlan *plan, List *names)
+take_statistics_name(DdlPlan *plan, List *names)
 {
 	char	   *name;
 	Oid			namespace = QualifiedNameGetCreationNamespace(names, &name);
 
-	return mgrepl_ddl_take_new_name(plan, namespace, name) && !has_function(namespace, name);
+	add_name_in(plan, namespace, name, MG_KEY_UPDATE);
+	return !IsCatalogNamespace(namespace);
 }
 
 /* The relation in the name of an object of this type, or NULL */
@@ -482,11 +524,6 @@ mgrepl_ddl_take_by_name(DdlPlan *plan, Node *stmt)
 			return true;		/* the plan function has taken the new name */
 		case T_CreateTableAsStmt:
 			return ((CreateTableAsStmt *) stmt)->objtype == OBJECT_MATVIEW;
-		case T_CreateEnumStmt:
-		case T_CreateDomainStmt:
-			return take_new_name(plan, DdlField(List *, stmt, plan->type->name));
-		case T_CreateFunctionStmt:
-			return take_new_name(plan, ((CreateFunctionStmt *) stmt)->funcname);
 		case T_CreatePolicyStmt:
 		case T_AlterPolicyStmt:
 			return take_relation(plan, mgrepl_ddl_relation_field(plan->type, stmt));
@@ -506,7 +543,7 @@ mgrepl_ddl_take_by_name(DdlPlan *plan, Node *stmt)
 			return take_moved(plan, (AlterObjectSchemaStmt *) stmt);
 		case T_CreateStatsStmt:
 			return ((CreateStatsStmt *) stmt)->defnames != NIL &&
-				take_new_name(plan, ((CreateStatsStmt *) stmt)->defnames);
+				take_statistics_name(plan, ((CreateStatsStmt *) stmt)->defnames);
 		default:
 			return false;
 	}

@@ -24,9 +24,6 @@ extern bool mgrepl_ddl_take_object(DdlPlan *plan, const ObjectAddress *object);
 /* The unqualified name of a function, type or schema.  NULL for other or vanished objects. */
 extern char *mgrepl_ddl_name_of_object(const ObjectAddress *object);
 
-/* Takes the name of a new function or type.  Returns false if a built-in object has that name. */
-extern bool mgrepl_ddl_take_new_name(DdlPlan *plan, Oid namespace, const char *name);
-
 /* Can the statement create an object that gets default privileges? */
 extern bool mgrepl_ddl_may_create(Node *parsetree);
 
@@ -37,7 +34,7 @@ extern void mgrepl_ddl_add_schema_defaults(DdlPlan *plan, const char *schema,
 /* Shares the names of the existing objects that the statement's text mentions. */
 extern void mgrepl_ddl_share_mentioned(DdlPlan *plan, Node *parsetree);
 
-/* Adds the keys of a statement about relations or a new name.  Returns false if it stays wide. */
+/* Adds the keys of a statement about relations.  Returns false if it stays wide. */
 extern bool mgrepl_ddl_take_by_name(DdlPlan *plan, Node *stmt);
 
 /* Takes the name that CREATE INDEX specifies. */

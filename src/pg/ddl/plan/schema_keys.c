@@ -3,27 +3,13 @@
  */
 #include "postgres.h"
 
-#include <ctype.h>
-
-#include "access/genam.h"
-#include "access/htup_details.h"
-#include "access/table.h"
-#include "access/transam.h"
 #include "catalog/catalog.h"
 #include "catalog/namespace.h"
-#include "catalog/pg_constraint.h"
-#include "catalog/pg_default_acl.h"
-#include "catalog/pg_namespace.h"
-#include "catalog/pg_proc.h"
-#include "catalog/pg_trigger.h"
+#include "catalog/pg_class.h"
 #include "catalog/pg_type.h"
-#include "miscadmin.h"
+#include "commands/defrem.h"
 #include "utils/acl.h"
-#include "utils/builtins.h"
-#include "utils/catcache.h"
-#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
-#include "utils/rel.h"
 #include "utils/syscache.h"
 
 #include "pg/catalog/ddl_local.h"
@@ -32,211 +18,25 @@
 #include "pg/ddl/plan/plan_int.h"
 #include "pg/ddl/plan/role_keys.h"
 #include "pg/ddl/plan/schema_keys.h"
+#include "pg/ddl/plan/user_keys.h"
 #include "pg/node/error.h"
-#include "pg/util/extension.h"
 #include "pg/writeset/key_hash.h"
 
-/* What a statement does to an object.  Each level needs the keys of those before it. */
-typedef enum Change
-{
-	CHANGE_ROW,					/* a comment or a privilege that no user relies on */
-	CHANGE_EXTENDS,				/* a new label of an enum */
-	CHANGE_MEANING,
-	CHANGE_NAME,				/* RENAME or DROP */
-	CHANGE_CASCADES				/* DROP ... CASCADE */
-} Change;
-
-/* ---- function bodies ---- */
-
-/* No applier runs such a function, and no other function can call it. */
-static bool
-is_trigger_type(Oid type)
-{
-	return type == TRIGGEROID || type == EVENT_TRIGGEROID;
-}
-
-static bool
-is_in_word(char c)
-{
-	return isalnum((unsigned char) c) || c == '_';
-}
-
-static bool
-contains_word(const char *text, const char *word)
-{
-	for (const char *at = text; (at = strcasestr(at, word)) != NULL; at++)
-		if ((at == text || !is_in_word(at[-1])) && !is_in_word(at[strlen(word)]))
-			return true;
-	return false;
-}
-
-static bool
-column_mentions(Relation catalog, HeapTuple row, AttrNumber column, Oid output, const char *name)
-{
-	bool		isnull;
-	Datum		value = heap_getattr(row, column, RelationGetDescr(catalog), &isnull);
-	char	   *text;
-	bool		found;
-
-	if (isnull)
-		return false;
-	text = OidOutputFunctionCall(output, value);
-	found = contains_word(text, name);
-	pfree(text);
-	return found;
-}
-
-/* PostgreSQL records no dependency for a name in a function's body or in its search_path. */
-static bool
-is_mentioned_by_function(const ObjectAddress *object)
-{
-	const char *name = mgrepl_ddl_name_of_object(object);
-	Oid			own_schema = get_namespace_oid(OWN_EXTENSION, true);
-	Relation	catalog = table_open(ProcedureRelationId, AccessShareLock);
-	bool		found = name == NULL || strpbrk(name, "\"'\\") != NULL; /* may be escaped there */
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	row;
-
-	ScanKeyInit(&key, Anum_pg_proc_oid, BTGreaterEqualStrategyNumber, F_OIDGE,
-				ObjectIdGetDatum(FirstNormalObjectId));
-	scan = systable_beginscan(catalog, ProcedureOidIndexId, true, NULL, 1, &key);
-	while (!found && HeapTupleIsValid(row = systable_getnext(scan)))
-	{
-		Form_pg_proc form = (Form_pg_proc) GETSTRUCT(row);
-
-		CHECK_FOR_INTERRUPTS();
-		if (form->pronamespace == own_schema || is_trigger_type(form->prorettype) ||
-			(object->classId == ProcedureRelationId && object->objectId == form->oid) ||
-			(object->classId == NamespaceRelationId && object->objectId == form->pronamespace))
-			continue;
-		found = column_mentions(catalog, row, Anum_pg_proc_prosrc, F_TEXTOUT, name) ||
-			column_mentions(catalog, row, Anum_pg_proc_proconfig, F_ARRAY_OUT, name);
-	}
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	return found;
-}
-
-/* ---- an object and its users ---- */
-
-/* Excludes the transactions whose rows contain this name (pg/writeset/names.h). */
-static void
-take_written_name(DdlPlan *plan, const char *schema, const char *name)
-{
-	if (schema != NULL && name != NULL)
-		mgrepl_ddl_add_key(plan, mgrepl_key_hash_object(schema, name), MG_KEY_UPDATE);
-	mgrepl_ddl_add_key(plan, mgrepl_key_hash_renaming(), MG_KEY_KEY_SHARE);
-}
-
-/* Excludes all DDL that uses the schema. */
-static void
-take_contents(DdlPlan *plan, const char *schema)
-{
-	mgrepl_ddl_add_key(plan, mgrepl_key_hash_table(schema, ""), MG_KEY_UPDATE);
-}
+/* ---- objects by their names ---- */
 
 /* The schema appears or disappears under this name. */
 static bool
 take_schema_name(DdlPlan *plan, const char *schema)
 {
-	take_contents(plan, schema);
-	take_written_name(plan, schema, "");
+	mgrepl_ddl_take_contents(plan, schema);
+	mgrepl_ddl_take_written_name(plan, schema, "");
 	return true;
 }
 
 static bool
-take_function_or_type(DdlPlan *plan, const ObjectAddress *object, Change change)
+take_schema(DdlPlan *plan, const char *name, DdlChange change)
 {
-	if (change >= CHANGE_NAME)
-		take_written_name(plan, get_namespace_name(mgrepl_ddl_schema_of(object)),
-						  mgrepl_ddl_name_of_object(object));
-	return mgrepl_ddl_take_object(plan, object);
-}
-
-typedef struct Users
-{
-	DdlPlan    *plan;
-	const ObjectAddress *used;
-	Change		change;
-	bool		are_taken;
-} Users;
-
-/* Is it part of another object that is visited, too? */
-static bool
-is_subordinate(const Users *all, const ObjectAddress *user)
-{
-	ObjectAddress domain = {TypeRelationId, InvalidOid, 0};
-
-	if (user->classId == TriggerRelationId || user->classId == DefaultAclRelationId)
-		return true;
-	if (user->classId != ConstraintRelationId)
-		return false;
-	domain.objectId = GetSysCacheOid1(CONSTROID, Anum_pg_constraint_contypid,
-									  ObjectIdGetDatum(user->objectId));
-	if (all->used->classId == NamespaceRelationId)
-		return all->used->objectId == mgrepl_ddl_schema_of(&domain);
-	return all->used->classId == TypeRelationId && all->used->objectId == domain.objectId;
-}
-
-static bool
-take_user(const Users *all, const ObjectAddress *user, Oid schema)
-{
-	ObjectAddress relation = {RelationRelationId, mgrepl_ddl_relation_of(user), 0};
-	bool		is_type = user->classId == TypeRelationId;
-	bool		is_function = user->classId == ProcedureRelationId;
-
-	if (!OidIsValid(relation.objectId) && !is_type && !is_function)
-		return is_subordinate(all, user);
-	if (IsToastNamespace(schema) ||
-		(all->used->classId == NamespaceRelationId && all->used->objectId == schema))
-		return true;
-
-	/* An array type has the name key of its element, and is renamed or dropped only with it. */
-	if (is_type && OidIsValid(get_element_type(user->objectId)))
-		return get_element_type(user->objectId) != all->used->objectId ||
-			take_function_or_type(all->plan, user, all->change);
-
-	/* CASCADE also drops the owner of a part, such as a rule's view, which is not visited. */
-	if (all->change == CHANGE_CASCADES && user->classId != TriggerRelationId)
-		return false;
-	if (OidIsValid(relation.objectId))
-		return mgrepl_ddl_take_object(all->plan, &relation);
-	return take_function_or_type(all->plan, user, all->change) &&
-		(all->change == CHANGE_EXTENDS || !is_mentioned_by_function(user));
-}
-
-static bool
-visit_user(const ObjectAddress *user, Oid schema, void *arg)
-{
-	Users	   *all = arg;
-
-	all->are_taken = all->are_taken && take_user(all, user, schema);
-	return all->are_taken;
-}
-
-static bool
-take_users(DdlPlan *plan, ObjectAddress *object, Change change)
-{
-	Users		all = {plan, object, change, true};
-	bool		is_trigger = object->classId == ProcedureRelationId &&
-		is_trigger_type(get_func_rettype(object->objectId));
-
-	if (change == CHANGE_ROW || (is_trigger && change == CHANGE_MEANING))
-		return true;
-
-	/* A large migration must not read all function bodies for each of its statements. */
-	if (change >= CHANGE_MEANING && !is_trigger &&
-		(!plan->by_name || is_mentioned_by_function(object)))
-		return false;
-	mgrepl_ddl_follow_dependents(list_make1(object), visit_user, &all);
-	return all.are_taken;
-}
-
-static bool
-take_schema(DdlPlan *plan, const char *name, Change change)
-{
-	ObjectAddress schema = {NamespaceRelationId, get_namespace_oid(name, true), 0};
+	Oid			schema = get_namespace_oid(name, true);
 
 	if (IsReservedName(name))
 		return false;
@@ -244,13 +44,13 @@ take_schema(DdlPlan *plan, const char *name, Change change)
 	if (change >= CHANGE_NAME)
 		(void) take_schema_name(plan, name);
 	else if (change != CHANGE_ROW)
-		take_contents(plan, name);
-	return !OidIsValid(schema.objectId) || take_users(plan, &schema, change);
+		mgrepl_ddl_take_contents(plan, name);
+	return !OidIsValid(schema) || mgrepl_ddl_take_schema_users(plan, schema, change);
 }
 
 /* "name" is in the form that the grammar has for this type of object. */
 static bool
-take_named(DdlPlan *plan, ObjectType type, Node *name, Change change)
+take_named(DdlPlan *plan, ObjectType type, Node *name, DdlChange change)
 {
 	DropStmt	lookup = {.type = T_DropStmt, .objects = list_make1(name), .removeType = type};
 	List	   *found;
@@ -258,15 +58,14 @@ take_named(DdlPlan *plan, ObjectType type, Node *name, Change change)
 	if (type == OBJECT_SCHEMA)
 		return take_schema(plan, strVal(name), change);
 	if (type != OBJECT_FUNCTION && type != OBJECT_PROCEDURE && type != OBJECT_ROUTINE &&
-		type != OBJECT_TYPE && type != OBJECT_DOMAIN)
+		type != OBJECT_AGGREGATE && type != OBJECT_TYPE && type != OBJECT_DOMAIN)
 		return false;
 	found = mgrepl_ddl_objects_of((Node *) &lookup);
-	return found != NIL && take_function_or_type(plan, linitial(found), change) &&
-		take_users(plan, linitial(found), change);
+	return found != NIL && mgrepl_ddl_take_with_users(plan, found, change);
 }
 
 static bool
-take_all_named(DdlPlan *plan, ObjectType type, const List *names, Change change)
+take_all_named(DdlPlan *plan, ObjectType type, const List *names, DdlChange change)
 {
 	ListCell   *cell;
 
@@ -276,23 +75,24 @@ take_all_named(DdlPlan *plan, ObjectType type, const List *names, Change change)
 	return true;
 }
 
-/* A new function or type can replace, overload or hide the functions of its name. */
 static bool
-take_namesakes(DdlPlan *plan, Oid schema, const char *name)
+take_new_name(DdlPlan *plan, List *names)
 {
-	CatCList   *all = SearchSysCacheList1(PROCNAMEARGSNSP, CStringGetDatum(name));
-	bool		taken = mgrepl_ddl_take_new_name(plan, schema, name);
+	char	   *name;
+	Oid			schema = QualifiedNameGetCreationNamespace(names, &name);
 
-	for (int i = 0; i < all->n_members && taken; i++)
-	{
-		Form_pg_proc form = (Form_pg_proc) GETSTRUCT(&all->members[i]->tuple);
-		ObjectAddress function = {ProcedureRelationId, form->oid, 0};
+	return mgrepl_ddl_take_namesakes(plan, schema, name);
+}
 
-		if (form->pronamespace == schema)
-			taken = take_users(plan, &function, CHANGE_MEANING);
-	}
-	ReleaseSysCacheList(all);
-	return taken;
+static bool
+take_composite(DdlPlan *plan, const RangeVar *name, bool cascades)
+{
+	Oid			relid = RangeVarGetRelid(name, NoLock, true);
+	ObjectAddress type = {TypeRelationId, get_rel_type_id(relid), 0};
+
+	return get_rel_relkind(relid) == RELKIND_COMPOSITE_TYPE &&
+		mgrepl_ddl_take_with_users(plan, list_make1(&type),
+								   cascades ? CHANGE_CASCADES : CHANGE_NAME);
 }
 
 /* ---- statements ---- */
@@ -310,13 +110,82 @@ take_new_schema(DdlPlan *plan, const CreateSchemaStmt *stmt)
 							stmt->schemaname : get_rolespec_name(stmt->authrole));
 }
 
+/* It also creates a multirange type, and constructor functions with the names of both types. */
 static bool
-take_replaced_function(DdlPlan *plan, const CreateFunctionStmt *stmt)
+take_new_range(DdlPlan *plan, const CreateRangeStmt *stmt)
 {
 	char	   *name;
-	Oid			schema = QualifiedNameGetCreationNamespace(stmt->funcname, &name);
+	Oid			schema = QualifiedNameGetCreationNamespace(stmt->typeName, &name);
+	ListCell   *cell;
 
-	return take_namesakes(plan, schema, name);
+	/* If the type exists, makeMultirangeTypeName() could raise another error than the statement. */
+	if (SearchSysCacheExists2(TYPENAMENSP, CStringGetDatum(name), ObjectIdGetDatum(schema)) ||
+		!mgrepl_ddl_take_namesakes(plan, schema, name))
+		return false;
+	foreach(cell, stmt->params)
+		if (strcmp(lfirst_node(DefElem, cell)->defname, "multirange_type_name") == 0)
+		{
+			List	   *names = defGetQualifiedName(lfirst(cell));
+
+			return take_new_name(plan, names) &&
+				mgrepl_ddl_take_namesakes(plan, schema, strVal(llast(names)));
+		}
+	return mgrepl_ddl_take_namesakes(plan, schema, makeMultirangeTypeName(name, schema));
+}
+
+/* COMMUTATOR and NEGATOR create or change another operator, which can be in any schema. */
+static bool
+links_operators(const DefineStmt *stmt)
+{
+	ListCell   *cell;
+
+	foreach(cell, stmt->definition)
+		if (strcmp(lfirst_node(DefElem, cell)->defname, "commutator") == 0 ||
+			strcmp(lfirst_node(DefElem, cell)->defname, "negator") == 0)
+			return true;
+	return false;
+}
+
+/* CREATE AGGREGATE, TYPE, OPERATOR, COLLATION or TEXT SEARCH ... */
+static bool
+take_defined(DdlPlan *plan, const DefineStmt *stmt)
+{
+	char	   *name;
+
+	if (stmt->kind == OBJECT_AGGREGATE || stmt->kind == OBJECT_TYPE)
+		return take_new_name(plan, stmt->defnames);
+
+	/* CREATE COLLATION locks its whole catalog, so an applier would abort any other one. */
+	return stmt->kind != OBJECT_COLLATION && !links_operators(stmt) &&
+		mgrepl_ddl_take_lookups(plan, QualifiedNameGetCreationNamespace(stmt->defnames, &name));
+}
+
+static bool
+take_altered_composite(DdlPlan *plan, const AlterTableStmt *stmt)
+{
+	bool		cascades = false;
+	ListCell   *cell;
+
+	foreach(cell, stmt->cmds)
+		cascades |= lfirst_node(AlterTableCmd, cell)->behavior == DROP_CASCADE;
+	return take_composite(plan, stmt->relation, cascades);
+}
+
+/* A type takes the whole new schema, because its array type and its constraints move too. */
+static bool
+take_moved(DdlPlan *plan, AlterObjectSchemaStmt *stmt)
+{
+	Oid			schema = get_namespace_oid(stmt->newschema, true);
+	List	   *found;
+	const char *name;
+
+	if (!take_named(plan, stmt->objectType, stmt->object, CHANGE_NAME))
+		return false;
+	if (stmt->objectType == OBJECT_TYPE || stmt->objectType == OBJECT_DOMAIN)
+		mgrepl_ddl_take_contents(plan, stmt->newschema);
+	found = mgrepl_ddl_objects_of((Node *) stmt);
+	name = found != NIL ? mgrepl_ddl_name_of_object(linitial(found)) : NULL;
+	return name != NULL && mgrepl_ddl_take_namesakes(plan, schema, name);
 }
 
 static bool
@@ -327,17 +196,21 @@ take_renamed(DdlPlan *plan, RenameStmt *stmt)
 	if (stmt->renameType == OBJECT_SCHEMA)
 		return take_schema(plan, stmt->subname, CHANGE_NAME) &&
 			take_schema_name(plan, stmt->newname);
+	if (stmt->renameType == OBJECT_ATTRIBUTE)
+		return take_composite(plan, stmt->relation, stmt->behavior == DROP_CASCADE);
+	if (stmt->renameType == OBJECT_DOMCONSTRAINT)
+		return take_named(plan, OBJECT_TYPE, stmt->object, CHANGE_MEANING);
 	if (!take_named(plan, stmt->renameType, stmt->object, CHANGE_NAME))
 		return false;
 	found = mgrepl_ddl_objects_of((Node *) stmt);
 	return found != NIL &&
-		take_namesakes(plan, mgrepl_ddl_schema_of(linitial(found)), stmt->newname);
+		mgrepl_ddl_take_namesakes(plan, mgrepl_ddl_schema_of(linitial(found)), stmt->newname);
 }
 
 static bool
 take_granted(DdlPlan *plan, const GrantStmt *stmt)
 {
-	Change		change = stmt->is_grant ||
+	DdlChange	change = stmt->is_grant ||
 		mgrepl_ddl_take_grantees(plan, stmt, mgrepl_database_number()) ?
 		CHANGE_ROW : CHANGE_MEANING;
 	ListCell   *cell;
@@ -345,7 +218,7 @@ take_granted(DdlPlan *plan, const GrantStmt *stmt)
 	if (stmt->targtype == ACL_TARGET_OBJECT)
 		return take_all_named(plan, stmt->objtype, stmt->objects, change);
 	foreach(cell, stmt->objects)
-		take_contents(plan, strVal(lfirst(cell)));
+		mgrepl_ddl_take_contents(plan, strVal(lfirst(cell)));
 	return take_all_named(plan, OBJECT_SCHEMA, stmt->objects, change);
 }
 
@@ -380,7 +253,18 @@ mgrepl_ddl_take_schema_objects(DdlPlan *plan, Node *stmt)
 		case T_CreateSchemaStmt:
 			return take_new_schema(plan, (CreateSchemaStmt *) stmt);
 		case T_CreateFunctionStmt:
-			return take_replaced_function(plan, (CreateFunctionStmt *) stmt);
+			return take_new_name(plan, ((CreateFunctionStmt *) stmt)->funcname);
+		case T_CreateEnumStmt:
+		case T_CreateDomainStmt:
+			return take_new_name(plan, DdlField(List *, stmt, plan->type->name));
+		case T_CreateRangeStmt:
+			return take_new_range(plan, (CreateRangeStmt *) stmt);
+		case T_DefineStmt:
+			return take_defined(plan, (DefineStmt *) stmt);
+		case T_AlterTableStmt:
+			return take_altered_composite(plan, (AlterTableStmt *) stmt);
+		case T_AlterObjectSchemaStmt:
+			return take_moved(plan, (AlterObjectSchemaStmt *) stmt);
 		case T_AlterFunctionStmt:
 			return take_named(plan, ((AlterFunctionStmt *) stmt)->objtype,
 							  (Node *) ((AlterFunctionStmt *) stmt)->func, CHANGE_MEANING);
@@ -389,7 +273,8 @@ mgrepl_ddl_take_schema_objects(DdlPlan *plan, Node *stmt)
 							  ((AlterEnumStmt *) stmt)->oldVal == NULL ?
 							  CHANGE_EXTENDS : CHANGE_MEANING);
 		case T_AlterDomainStmt:
-			return take_named(plan, OBJECT_TYPE, (Node *) ((AlterDomainStmt *) stmt)->typeName,
+		case T_AlterTypeStmt:
+			return take_named(plan, OBJECT_TYPE, DdlField(Node *, stmt, plan->type->name),
 							  CHANGE_MEANING);
 		case T_AlterOwnerStmt:
 			return take_named(plan, ((AlterOwnerStmt *) stmt)->objectType,
@@ -411,4 +296,10 @@ mgrepl_ddl_take_schema_objects(DdlPlan *plan, Node *stmt)
 		default:
 			return false;
 	}
+}
+
+bool
+mgrepl_ddl_take_row_types(DdlPlan *plan, Node *stmt)
+{
+	return mgrepl_ddl_take_with_users(plan, mgrepl_ddl_changed_row_types(stmt), CHANGE_NAME);
 }

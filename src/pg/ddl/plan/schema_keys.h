@@ -1,10 +1,7 @@
 /*
- * pg/ddl/plan/schema_keys.h - keys for statements about schemas, and about existing functions and
- * types.
+ * pg/ddl/plan/schema_keys.h - keys for statements about schemas, functions and types.
  *
- * Other DDL can use such an object without mentioning it: a table rewrite calls the functions of
- * the table's indexes.  A change therefore also takes the names of the object's users.  It stays
- * wide if a user has no name key, or if the body of a function mentions the object.
+ * Such a statement takes the name of its object, and those of the object's users (user_keys.h).
  */
 #ifndef MGREPL_DDL_PLAN_SCHEMA_KEYS_H
 #define MGREPL_DDL_PLAN_SCHEMA_KEYS_H
@@ -15,5 +12,8 @@
 
 /* Adds the keys of such a statement.  Returns false if it is another one, or must stay wide. */
 extern bool mgrepl_ddl_take_schema_objects(DdlPlan *plan, Node *parsetree);
+
+/* Takes the users of the row types that a statement about a table or view changes. */
+extern bool mgrepl_ddl_take_row_types(DdlPlan *plan, Node *parsetree);
 
 #endif							/* MGREPL_DDL_PLAN_SCHEMA_KEYS_H */
