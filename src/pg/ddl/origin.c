@@ -847,8 +847,6 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 	sql = mgrepl_ddl_require_files(parsetree, sql);
 	mgrepl_ddl_require_free_roles(parsetree);
 	mgrepl_database_require_unused(parsetree);
-	if (one.series && !mgrepl_ddl_later_step)
-		mgrepl_ddl_await_migrations(plan);
 	one.locks_mark = mgrepl_held_locks_mark();
 
 	/* A commit record carries the position, also if the statement finds nothing to do. */

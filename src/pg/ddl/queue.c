@@ -27,14 +27,10 @@
 #include "pg/node/error.h"
 #include "pg/node/final_error.h"
 #include "pg/submit/reservation.h"
-#include "pg/submit/wait.h"
 #include "pg/util/compat.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/capture_event.h"
-#include "pg/writeset/key_hash.h"
 
-#define MIGRATIONS_MS	1000
-#define POLL_MS			10
 #define TABLE_STEP_MS	50		/* the wait for a further table grows by this with each attempt */
 #define RESTARTS_MAX	3		/* then the statement keeps its tables while it waits for keys */
 
@@ -97,33 +93,6 @@ wait_for_keys(const DdlPlan *plan)
 		if (here != 0)
 			mgrepl_ddl_unlock_key(here);
 	}
-}
-
-/*
- * Two transactions that have run DDL deadlock if both go on to a wide statement.  Most are short,
- * so they take turns.  Nothing else depends on this key, and it is not reserved.  Statements
- * about roles and databases take turns only with each other.
- */
-void
-mgrepl_ddl_await_migrations(const DdlPlan *plan)
-{
-	static bool has_waited[2];	/* in this transaction, by DdlPlan.apart */
-	int64		deadline = mgrepl_deadline(StatementTimeout > 0 ?
-										   Min(MIGRATIONS_MS, StatementTimeout / 4 + 1) :
-										   MIGRATIONS_MS);
-	mg_key		turn;
-
-	if (!mgrepl_reservation_defines())
-		has_waited[false] = has_waited[true] = false;
-	if (!plan->queues || plan->keeps_names || has_waited[plan->apart])
-		return;
-	has_waited[plan->apart] = true;
-	if (plan->wide)
-		return;
-	turn = mg_key_make(mgrepl_hash_text("turn", plan->apart ? mgrepl_key_hash_shared_objects() :
-										mgrepl_key_hash_definitions()), MG_KEY_UPDATE);
-	while (!mgrepl_ddl_try_keys(&turn, 1) && !mgrepl_deadline_passed(deadline))
-		mgrepl_sleep(POLL_MS, MG_WAIT_SESSION);
 }
 
 /* ---- tables ---- */

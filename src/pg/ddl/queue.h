@@ -10,9 +10,6 @@
 
 #include "pg/ddl/plan/plan.h"
 
-/* Before a statement that others may follow: gives running migrations a moment to finish. */
-extern void mgrepl_ddl_await_migrations(const DdlPlan *plan);
-
 /* Locks all of the keys, here and in the cluster, or none.  Waits for no holder. */
 extern bool mgrepl_ddl_try_keys(const mg_key *keys, uint32 n);
 
