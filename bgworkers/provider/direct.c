@@ -17,6 +17,9 @@
 #include "bgworkers/provider/volumes.h"
 #include "core/line/direct.h"
 #include "pg/admin/cancel.h"
+#include "pg/lock/deferrable.h"
+#include "pg/lock/open_writers.h"
+#include "pg/node/order.h"
 #include "pg/start/check.h"
 #include "pg/submit/direct.h"
 #include "pg/submit/wait.h"
@@ -36,6 +39,7 @@ static dlist_head *queues = NULL;	/* one for each mailbox */
 static int	n_queued = 0;
 static int64 worker_needed_until_us = 0;
 static int64 worker_not_before_us = 0;
+static MgDeferrableNode last_working;	/* the generation that has last accepted writes */
 
 /* A mailbox can have only one reader. */
 static MgWorkKind worker = {
@@ -81,6 +85,35 @@ enqueue(uint32 box, const MgDirectMessage *message)
 	deliver(box);
 }
 
+static MgDeferrableNode
+describe_node(void)
+{
+	return (MgDeferrableNode) {
+		.member = mg_node_self(mgrepl_me.node),
+		.life = mg_node_life(mgrepl_me.node),
+		.view_id = mg_node_view(mgrepl_me.node)->id
+	};
+}
+
+void
+mgrepl_provider_note_working(void)
+{
+	if (!mgrepl_node_takes_work())
+		mgrepl_open_writers_distrust(mgrepl_order_committed());
+	last_working = describe_node();
+}
+
+/* A generation that is still catching up has submitted nothing, so it need not delay readers. */
+static void
+serve_safe_snapshot(MgDirectMessage *request)
+{
+	MgDeferrableNode node = describe_node();
+
+	node.knows_writers = node.member != last_working.member || node.life != last_working.life ||
+		(mg_state_is_synced(mg_node_get_state(mgrepl_me.node)) && mgrepl_node_takes_work());
+	mgrepl_deferrable_serve(request, &node);
+}
+
 static void
 send_message(MgDirectMessage *message)
 {
@@ -89,6 +122,13 @@ send_message(MgDirectMessage *message)
 
 	if (message->kind < MG_REQUEST_CLOCK)
 		message->expires_us = mgrepl_deadline(MG_DIRECT_TIMEOUT_MS);
+	else if (message->kind == MG_REQUEST_SAFE_SNAPSHOT &&
+			 message->member == mg_node_self(mgrepl_me.node))
+	{
+		serve_safe_snapshot(message);
+		enqueue(message->box, message);
+		return;
+	}
 	else if (!mg_node_direct_reaches(mgrepl_me.node, message->member))
 	{
 		message->kind = MG_REPLY_UNREACHABLE;
@@ -144,6 +184,11 @@ take_request(MgDirectMessage *request)
 			mgrepl_provider_report_conditions_now();	/* the result precedes the reply */
 		send_message(request);
 	}
+	else if (request->kind == MG_REQUEST_SAFE_SNAPSHOT)
+	{
+		serve_safe_snapshot(request);
+		send_message(request);
+	}
 	else if (request->kind >= MG_REQUEST_SESSIONS)
 	{
 		worker_needed_until_us = mgrepl_deadline(MG_DIRECT_TIMEOUT_MS);
@@ -184,7 +229,8 @@ mgrepl_provider_take_direct(uint32 member, const char *bytes, size_t len)
 	message.len = (uint32) Min(mg_reader_left(&r), sizeof(message.body));
 	mg_read_copy(&r, message.body, message.len);
 	if (!mg_reader_done(&r) ||
-		(message.kind > MG_REQUEST_TERMINATE && message.kind != MG_REQUEST_CHECK_START))
+		(message.kind > MG_REQUEST_TERMINATE && message.kind != MG_REQUEST_CHECK_START &&
+		 message.kind != MG_REQUEST_SAFE_SNAPSHOT))
 		return;
 	if (message.kind >= MG_REQUEST_CLOCK)
 		take_request(&message);

@@ -12,4 +12,7 @@ extern void mgrepl_provider_serve_mailboxes(void);
 /* For MG_FX_DIRECT */
 extern void mgrepl_provider_take_direct(uint32 member, const char *bytes, size_t len);
 
+/* Call before the node is shown as accepting writes, for pg/lock/deferrable.h. */
+extern void mgrepl_provider_note_working(void);
+
 #endif							/* MGREPL_PROVIDER_DIRECT_H */

@@ -18,6 +18,7 @@
 #include "bgworkers/provider/duplicate.h"
 #include "bgworkers/provider/kept.h"
 #include "bgworkers/provider/locks.h"
+#include "bgworkers/provider/direct.h"
 #include "bgworkers/provider/provider_int.h"
 #include "bgworkers/provider/reservations.h"
 #include "bgworkers/provider/volumes.h"
@@ -73,6 +74,8 @@ mgrepl_provider_show_state(MgNodeState state, const char *reason)
 	 */
 	if ((state == MG_NODE_SYNCED || state == MG_NODE_DONOR) && !mgrepl_node_takes_work())
 		mgrepl_orphans_raise(mgrepl_order_committed());
+	if (state == MG_NODE_SYNCED || state == MG_NODE_DONOR)
+		mgrepl_provider_note_working();
 	before = (MgNodeState) pg_atomic_exchange_u32(&mgrepl_shared->node_state, state);
 	if (before != state)
 		mgrepl_notifier_state(before, state, reason);

@@ -786,6 +786,12 @@ mg_node_view(const mg_node *node)
 	return &node->view;
 }
 
+uint32_t
+mg_node_life(const mg_node *node)
+{
+	return node->life;
+}
+
 mg_member_id
 mg_node_self(const mg_node *node)
 {

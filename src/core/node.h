@@ -407,6 +407,7 @@ extern const char *mg_node_state_name(mg_node_state state);
 extern const char *mg_node_reason(const mg_node *node);		/* why it is in this state */
 extern const mg_view *mg_node_view(const mg_node *node);
 extern mg_member_id mg_node_self(const mg_node *node);
+extern uint32_t mg_node_life(const mg_node *node);	/* its own, which the view may not have yet */
 extern mg_seqno mg_node_delivered(const mg_node *node);
 /* An arbitrator: seqno of the change of members that it has acknowledged, without which it votes for nobody; 0: none. */
 extern mg_seqno mg_node_stands_for(const mg_node *node);

@@ -36,6 +36,7 @@
 #include "pg/hooks/hooks.h"
 #include "pg/hooks/snapshot_ids.h"
 #include "pg/lock/advisory_locks.h"
+#include "pg/lock/serializable.h"
 #include "pg/node/drain.h"
 #include "pg/node/position.h"
 #include "pg/node/self_test.h"
@@ -140,7 +141,7 @@ _PG_init(void)
 	mgrepl_commit_install();
 	mgrepl_subscriber_install();
 	mgrepl_bfabort_install();
-	mgrepl_sync_wait_install(mgrepl_shortcut_replaces_wait);
+	mgrepl_sync_wait_install(mgrepl_shortcut_replaces_wait, mgrepl_serializable_defer);
 	mgrepl_identity_install();
 	mgrepl_timeline_install();
 	mgrepl_cancel_packet_install();

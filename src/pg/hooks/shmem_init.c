@@ -28,6 +28,7 @@
 #include "pg/groups/groups.h"
 #include "pg/hooks/shmem_init.h"
 #include "pg/identity/closed.h"
+#include "pg/lock/open_writers.h"
 #include "pg/node/ahead.h"
 #include "pg/node/counters.h"
 #include "pg/node/database_map.h"
@@ -92,6 +93,7 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(mgrepl_chain_shmem_size());
 	RequestAddinShmemSpace(mgrepl_health_shmem_size());
 	RequestAddinShmemSpace(mgrepl_direct_shmem_size());
+	RequestAddinShmemSpace(mgrepl_open_writers_shmem_size());
 	RequestAddinShmemSpace(mgrepl_login_shmem_size());
 	RequestAddinShmemSpace(mgrepl_recent_writes_shmem_size());
 	RequestAddinShmemSpace(mgrepl_fit_shmem_size());
@@ -257,6 +259,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_chain_shmem_init();
 	mgrepl_health_shmem_init();
 	mgrepl_direct_shmem_init();
+	mgrepl_open_writers_shmem_init();
 	mgrepl_login_shmem_init();
 	mgrepl_recent_writes_shmem_init();
 	mgrepl_fit_shmem_init();

@@ -53,7 +53,9 @@
 #include "pg/capture/value_keys.h"
 #include "pg/catalog/ddl_reach.h"
 #include "pg/catalog/local_objects.h"
+#include "pg/lock/deferrable.h"
 #include "pg/lock/locks.h"
+#include "pg/lock/open_writers.h"
 #include "pg/lock/read_set.h"
 #include "pg/lock/read_watch.h"
 #include "pg/lock/serializable.h"
@@ -81,6 +83,8 @@ static LocalTransactionId begun = InvalidLocalTransactionId;	/* the last one of 
 static LocalTransactionId expected = InvalidLocalTransactionId; /* the last one whose snapshot was still to come when it began */
 static uint64 seen;				/* its snapshot has all up to here */
 static uint64 oldest;			/* ... or up to here, if it takes over another session's that is older than the transaction */
+static LocalTransactionId uncounted = InvalidLocalTransactionId;	/* the last one that may have read before it began */
+static bool is_safe;			/* its snapshot is safe on all nodes (deferrable.h) */
 
 static void
 raise_too_old(void)
@@ -102,6 +106,7 @@ mgrepl_serializable_visible(uint64 first, uint64 last)
 	uint64		n = pg_atomic_read_u64(&s->n_visible);
 	uint64		since = pg_atomic_read_u64(&slot->serializable);
 	TransactionId xid = GetTopTransactionIdIfAny();
+	bool		is_beside_lost;
 
 	/* Only who has the turn comes here. */
 	if (TransactionIdIsValid(xid))
@@ -110,15 +115,21 @@ mgrepl_serializable_visible(uint64 first, uint64 last)
 		pg_write_barrier();
 		pg_atomic_write_u64(&s->n_visible, n + 1);
 	}
-	if (since != 0 && since <= pg_atomic_read_u64(&s->serializable_lost))
+	is_beside_lost = since != 0 && since <= pg_atomic_read_u64(&s->serializable_lost);
+	if (is_beside_lost)
 		mgrepl_orphans_raise(last);
+	mgrepl_open_writer_committed(last, is_beside_lost);
 }
 
-/* Transactions become visible in their order, so those that a snapshot lacks are the last ones. */
-static uint64
-seen_by(Snapshot snapshot)
+/*
+ * Stores a seqno up to which the transaction's snapshot has everything.  Transactions become visible
+ * in order, so it lacks only the last ones.  Returns false if those are too many.
+ */
+static bool
+find_seen(uint64 *result)
 {
 	MgShared   *s = mgrepl_shared;
+	Snapshot	snapshot = GetTransactionSnapshot();
 	uint64		all = mgrepl_order_committed();
 	uint64		n;
 
@@ -130,17 +141,13 @@ seen_by(Snapshot snapshot)
 
 		pg_read_barrier();
 		if (pg_atomic_read_u64(&s->n_visible) - (i - 1) >= MGREPL_VISIBLE_MAX)
-		{
-			/* It may have been overwritten, and there is none before. */
-			if (expected != MgProcLxid(MyProc))
-				raise_too_old();
-			return seen;
-		}
+			return false;		/* the entry may have been overwritten */
 		if (!XidInMVCCSnapshot(v.xid, snapshot))
 			break;
 		all = Min(all, v.first - 1);
 	}
-	return all;
+	*result = all;
+	return true;
 }
 
 /* ---- what it reads ---- */
@@ -174,10 +181,19 @@ refuse_beside_lost(void)
 static void
 begin(void)
 {
-	refuse_beside_lost();
+	is_safe = mgrepl_deferrable_is_requested() && uncounted != MgProcLxid(MyProc) &&
+		mgrepl_deferrable_wait(find_seen, &seen);
+	if (!is_safe)
+	{
+		refuse_beside_lost();
+		if (!find_seen(&seen) && expected != MgProcLxid(MyProc))
+			raise_too_old();
+	}
 	mgrepl_read_set_begin();
-	seen = seen_by(GetTransactionSnapshot());
+
+	/* A safe snapshot is held too, because a certified transaction may import it. */
 	mgrepl_seen_hold(MgMyProcno(), seen);
+	mgrepl_open_writer_begin(seen);
 	begun = MgProcLxid(MyProc);
 }
 
@@ -196,8 +212,19 @@ has_begun(void)
 void
 mgrepl_serializable_begin(void)
 {
-	if (!has_begun() && FirstSnapshotSet && counts())
+	if (has_begun() || !FirstSnapshotSet || !IsolationIsSerializable())
+		return;
+	if (counts())
 		begin();
+	else
+		uncounted = MgProcLxid(MyProc);
+}
+
+void
+mgrepl_serializable_defer(void)
+{
+	if (XactDeferrable && XactReadOnly)
+		mgrepl_serializable_begin();
 }
 
 void
@@ -293,6 +320,13 @@ bool
 mgrepl_serializable_has_read(void)
 {
 	return has_begun() && !mgrepl_read_set_is_empty();
+}
+
+/* PostgreSQL 15 lets a read-only transaction write after RESET transaction_read_only. */
+static bool
+needs_certification(void)
+{
+	return !is_safe || mgrepl_capture_serializable(NULL) > 0;
 }
 
 /* Until ALTER EXTENSION UPDATE, a member may go back to release 1.1 or 1.2 at any time. */
@@ -451,6 +485,11 @@ mgrepl_serializable_capture(void)
 		return;
 	if (!has_begun())
 		begin();				/* a NOTIFY needs no snapshot */
+	if (!needs_certification())
+	{
+		seen = UINT64_MAX;
+		return;
+	}
 	n = collect_keys(&keys, true);
 	for (uint32 i = 0; i < n; i++)
 		mgrepl_capture_key(keys[i]);
@@ -473,7 +512,7 @@ mgrepl_serializable_seen(uint64 committed, bool *strict)
 	/* First this, and then whether one was lost: refuse_beside_lost looks the other way round. */
 	pg_atomic_write_u64(&mgrepl_my_slot()->serializable, pg_atomic_read_u64(&mgrepl_shared->serializable_lost) + 1);
 	pg_memory_barrier();
-	if (mgrepl_orphans_strict(seen))
+	if (mgrepl_orphans_strict(seen) || mgrepl_open_writer_must_be_strict())
 		*strict = true;
 	return Min(committed, seen);
 }
@@ -487,7 +526,7 @@ mgrepl_serializable_not_sent(void)
 void
 mgrepl_serializable_confirm(void)
 {
-	if (mgrepl_serializable_has_read() && counts() && !mgrepl_dirty_reads)
+	if (mgrepl_serializable_has_read() && counts() && !mgrepl_dirty_reads && needs_certification())
 		(void) certify();
 }
 
@@ -497,6 +536,7 @@ mgrepl_serializable_forget(void)
 	if (begun == InvalidLocalTransactionId && expected == InvalidLocalTransactionId)
 		return;
 	begun = expected = InvalidLocalTransactionId;
+	mgrepl_open_writer_end();
 	mgrepl_read_set_forget();
 	pg_atomic_write_u64(&mgrepl_my_slot()->serializable, 0);
 	mgrepl_seen_let_go(MgMyProcno());

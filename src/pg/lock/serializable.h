@@ -8,8 +8,8 @@
  * A read by unique key, or by equality on the first column of a B-tree index, covers that value,
  * whether or not a row has it.  Any other read covers the table (read_watch.h).
  *
- * A read-only transaction is certified at COMMIT, too, if it has read a table.  Transactions of
- * other isolation levels are not affected.
+ * A read-only transaction is certified at COMMIT, too, if it has read a table and has no safe
+ * snapshot (deferrable.h).  Transactions of other isolation levels are not affected.
  */
 #ifndef MGREPL_SERIALIZABLE_H
 #define MGREPL_SERIALIZABLE_H
@@ -27,6 +27,9 @@ extern void mgrepl_serializable_expect(void);
  * on, whatever that is: SELECT 1, or a COPY that takes an hour.  Nothing in any other.
  */
 extern void mgrepl_serializable_begin(void);
+
+/* The same for a DEFERRABLE transaction only, which should wait before it locks any table. */
+extern void mgrepl_serializable_defer(void);
 
 /* Record the reads of a query, after ExecutorStart, and of a table that is about to be copied. */
 extern void mgrepl_serializable_query(QueryDesc *query);

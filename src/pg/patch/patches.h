@@ -39,6 +39,7 @@
 	X(RELATION_REFERENCES, relation_references) \
 	X(ROLE_ORDER, role_order) \
 	X(SESSION_STATE, session_state) \
+	X(SNAPSHOT_CONFLICTS, snapshot_conflicts) \
 	X(SNAPSHOT_COUNTS, snapshot_counts) \
 	X(SNAPSHOT_NAMES, snapshot_names) \
 	X(STATEMENT_START, statement_start) \

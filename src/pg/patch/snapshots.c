@@ -5,11 +5,15 @@
 
 #include <unistd.h>
 
+#include "storage/predicate.h"
+#include "storage/predicate_internals.h"
+#include "storage/shmem.h"
 #include "utils/memutils.h"
 
 #include "core/base.h"
 #include "pg/patch/patches.h"
 #include "pg/patch/snapshots.h"
+#include "pg/util/compat.h"
 
 #define NAME_FIELDS	3
 
@@ -54,4 +58,45 @@ mgrepl_snapshot_name_suffix(char *name)
 	for (int i = 1; i < NAME_FIELDS && hyphen != NULL; i++)
 		hyphen = strchr(hyphen + 1, '-');
 	return hyphen;
+}
+
+/* PostgreSQL drops its record of a read-only transaction once the snapshot is safe. */
+MgSafety
+mgrepl_snapshot_local_safety(void)
+{
+	const SERIALIZABLEXACT *xact = ShareSerializableXact();
+	uint32		flags;
+
+	if (xact == InvalidSerializableXact)
+		return MG_SAFETY_SAFE;
+	LWLockAcquire(SerializableXactHashLock, LW_SHARED);
+	flags = xact->flags;
+	LWLockRelease(SerializableXactHashLock);
+	if (flags & SXACT_FLAG_RO_UNSAFE)
+		return MG_SAFETY_UNSAFE;
+	return flags & SXACT_FLAG_RO_SAFE ? MG_SAFETY_SAFE : MG_SAFETY_UNKNOWN;
+}
+
+/* No other process changes this flag, so it needs no lock. */
+bool
+mgrepl_snapshot_is_writable(void)
+{
+	const SERIALIZABLEXACT *xact = ShareSerializableXact();
+
+	return xact != InvalidSerializableXact && (xact->flags & SXACT_FLAG_READ_ONLY) == 0;
+}
+
+bool
+mgrepl_snapshot_has_missed_write(void)
+{
+	const SERIALIZABLEXACT *xact = ShareSerializableXact();
+	bool		has_missed;
+
+	if (xact == InvalidSerializableXact || mgrepl_patch_is_disabled(MG_PATCH_SNAPSHOT_CONFLICTS))
+		return false;
+	LWLockAcquire(SerializableXactHashLock, LW_SHARED);
+	has_missed = !MgConflictsAreEmpty(&xact->outConflicts) ||
+		(xact->flags & (SXACT_FLAG_CONFLICT_OUT | SXACT_FLAG_SUMMARY_CONFLICT_OUT)) != 0;
+	LWLockRelease(SerializableXactHashLock);
+	return has_missed;
 }

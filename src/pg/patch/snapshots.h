@@ -1,7 +1,7 @@
 /*
- * pg/patch/snapshots.h - reads and modifies what snapmgr.c keeps about snapshots.
+ * pg/patch/snapshots.h - reads and modifies what snapmgr.c and predicate.c keep about snapshots.
  *
- * Probes: active_snapshot, snapshot_counts, snapshot_names.
+ * Probes: active_snapshot, snapshot_conflicts, snapshot_counts, snapshot_names.
  */
 #ifndef MGREPL_PATCH_SNAPSHOTS_H
 #define MGREPL_PATCH_SNAPSHOTS_H
@@ -30,5 +30,27 @@ extern bool mgrepl_snapshot_is_exported(uint32 backend, LocalTransactionId lxid)
  * part of "name" from the hyphen before a fourth field, or NULL.
  */
 extern char *mgrepl_snapshot_name_suffix(char *name);
+
+/* ---- the snapshot of a SERIALIZABLE transaction; these neither allocate nor fail ---- */
+
+/* Can a read-only transaction use it without an anomaly?  These values are sent to other nodes. */
+typedef enum MgSafety
+{
+	MG_SAFETY_UNKNOWN = 0,
+	MG_SAFETY_UNSAFE,
+	MG_SAFETY_SAFE
+} MgSafety;
+
+/* PostgreSQL's own result, which considers only the writers of this server */
+extern MgSafety mgrepl_snapshot_local_safety(void);
+
+/* Did the transaction take its snapshot as READ WRITE? */
+extern bool mgrepl_snapshot_is_writable(void);
+
+/*
+ * Has the transaction read something that a concurrent SERIALIZABLE one of this server has changed?
+ * One that was rolled back does not count.  The result is valid until the commit callbacks end.
+ */
+extern bool mgrepl_snapshot_has_missed_write(void);
 
 #endif							/* MGREPL_PATCH_SNAPSHOTS_H */

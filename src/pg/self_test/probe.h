@@ -69,5 +69,6 @@ extern const void *mgrepl_probe_receive(MgVisit *visit);
 extern PGDLLEXPORT void mgrepl_self_test_here(void);
 extern PGDLLEXPORT void mgrepl_probe_lock_waiter(void);
 extern PGDLLEXPORT void mgrepl_probe_snapshot_importer(void);
+extern PGDLLEXPORT void mgrepl_probe_serializable_writer(void);
 
 #endif							/* MGREPL_SELF_TEST_PROBE_H */

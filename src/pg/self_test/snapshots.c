@@ -11,8 +11,10 @@
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
+#include "storage/predicate.h"
 #include "storage/procarray.h"
 #include "tcop/tcopprot.h"
+#include "utils/rel.h"
 #include "utils/snapmgr.h"
 
 #include "pg/node/shmem.h"
@@ -149,6 +151,72 @@ mgrepl_probe_snapshot_names(void)
 					"exported snapshot \"%s\" was not found", name);
 	MG_PROBE_EXPECT(suffix != NULL && strcmp(suffix, "-A") == 0,
 					"snapshot name \"%s\" does not have three fields", name);
+}
+
+/* Predicate locks skip catalogs and temporary tables, and need only the OID of any other table. */
+static Relation
+imaginary_table(void)
+{
+	Relation	catalog = table_open(RelationRelationId, AccessShareLock);
+	Relation	table = palloc(sizeof(RelationData));
+
+	*table = *catalog;
+	table->rd_id = OID_MAX;
+	table_close(catalog, AccessShareLock);
+	return table;
+}
+
+static Snapshot
+begin_serializable(bool is_read_only)
+{
+	AbortOutOfAnyTransaction();
+	StartTransactionCommand();
+	XactIsoLevel = XACT_SERIALIZABLE;
+	XactReadOnly = is_read_only;
+	XactDeferrable = false;
+	return GetTransactionSnapshot();
+}
+
+/* Begins a transaction, reports a write at the caller's request, and stays until the visit ends. */
+void
+mgrepl_probe_serializable_writer(void)
+{
+	MgVisit    *caller = mgrepl_visit_caller();
+	const bool	is_done = true;
+
+	(void) begin_serializable(false);
+	mgrepl_visit_send(caller, &is_done, sizeof(is_done));
+	while (mgrepl_visit_receive(caller, NULL, MG_PROBE_WAIT_MS) != NULL)
+	{
+		CheckForSerializableConflictIn(imaginary_table(), NULL, InvalidBlockNumber);
+		mgrepl_visit_send(caller, &is_done, sizeof(is_done));
+	}
+	AbortCurrentTransaction();
+}
+
+void
+mgrepl_probe_snapshot_conflicts(void)
+{
+	Snapshot	snapshot = begin_serializable(false);
+	const bool	request = true;
+	MgVisit    *writer;
+
+	PredicateLockRelation(imaginary_table(), snapshot);
+	writer = mgrepl_visit_begin(MyDatabaseId, "mgrepl_probe_serializable_writer", "", 0);
+	(void) mgrepl_probe_receive(writer);
+	MG_PROBE_EXPECT(mgrepl_snapshot_is_writable() && !mgrepl_snapshot_has_missed_write(),
+					"a new serializable writer was not recognized");
+	mgrepl_visit_send(writer, &request, sizeof(request));
+	(void) mgrepl_probe_receive(writer);
+	MG_PROBE_EXPECT(mgrepl_snapshot_has_missed_write(), "a read/write conflict was not noticed");
+
+	XactReadOnly = true;
+	ReleasePredicateLocks(false, false);
+	(void) GetSerializableTransactionSnapshot(GetLatestSnapshot());
+	MG_PROBE_EXPECT(!mgrepl_snapshot_is_writable() &&
+					mgrepl_snapshot_local_safety() != MG_SAFETY_SAFE,
+					"a snapshot counted as safe beside an open writer");
+	(void) mgrepl_visit_end(writer, MG_PROBE_WAIT_MS);
 }
 
 /* A logical slot would hold back the horizon of a catalog. */

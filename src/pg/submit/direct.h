@@ -48,7 +48,8 @@ typedef enum MgDirectKind
 	MG_REPORT_DAMAGE,			/* ignored: release 1.6 sends it beside the next one */
 	MG_REPORT_CONDITIONS,		/* has its own layout (bgworkers/provider/conditions.h) */
 
-	MG_REQUEST_CHECK_START = 24	/* the provider answers it (pg/start/check.h) */
+	MG_REQUEST_CHECK_START = 24,	/* the provider answers it (pg/start/check.h) */
+	MG_REQUEST_SAFE_SNAPSHOT = 25	/* likewise, also for its own node (pg/lock/deferrable.h) */
 } MgDirectKind;
 
 typedef struct MgDirectMessage

@@ -315,11 +315,13 @@ mgrepl_sync_wait_in_command(void)
 static TimestampTz announced_at = 0;
 
 static bool (*replaces_wait) (bool is_utility) = NULL;
+static void (*follows_wait) (void) = NULL;
 
 void
-mgrepl_sync_wait_install(bool (*shortcut) (bool is_utility))
+mgrepl_sync_wait_install(bool (*shortcut) (bool is_utility), void (*after_wait) (void))
 {
 	replaces_wait = shortcut;
+	follows_wait = after_wait;
 }
 
 static void
@@ -340,6 +342,7 @@ begin_statement(bool is_utility)
 		mgrepl_sync_wait_renew_snapshots();
 	else
 		(void) GetTransactionSnapshot();	/* refills the one that is about to be pushed */
+	follows_wait();
 }
 
 static void

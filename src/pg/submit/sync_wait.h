@@ -19,8 +19,9 @@
 /*
  * Call from _PG_init.  In transparent mode, "shortcut" is called before each statement that would
  * wait.  If it returns true, the statement does not wait (pg/shortcut/choose.h).
+ * "after_wait" is called when such a statement has its snapshot, which it may still replace.
  */
-extern void mgrepl_sync_wait_install(bool (*shortcut) (bool is_utility));
+extern void mgrepl_sync_wait_install(bool (*shortcut) (bool is_utility), void (*after_wait) (void));
 
 /* Call when mgrepl.mode may have changed, also at login.  Neither allocates nor fails. */
 extern void mgrepl_sync_wait_follow_mode(void);

@@ -229,6 +229,11 @@ MgReindexIndex(Oid index)
 #else
 #define MgRangeSerialize(cache, lower, upper, empty)	range_serialize((cache), (lower), (upper), (empty))
 #endif
+#if PG_VERSION_NUM >= 160000
+#define MgConflictsAreEmpty(list)	dlist_is_empty(list)
+#else
+#define MgConflictsAreEmpty(list)	SHMQueueEmpty(list)
+#endif
 
 /* ---- statements ---- */
 #if PG_VERSION_NUM >= 160000

@@ -85,6 +85,7 @@ int			mgrepl_confirm_timeout_ms = 10000;
 char	   *mgrepl_trusted_extensions = NULL;
 int			mgrepl_ddl_wait_timeout_ms = 60000;
 int			mgrepl_ddl_idle_timeout_ms = 10000;
+int			mgrepl_deferrable_timeout_ms = 60000;
 int			mgrepl_lock_idle_timeout_ms = 300000;
 int			mgrepl_stall_timeout_ms = 10000;
 int			mgrepl_verify_interval_s = 3600;
@@ -720,6 +721,11 @@ define_cluster(void)
 							"Such a transaction blocks writes on other nodes. On timeout, it is rolled back.",
 							&mgrepl_ddl_idle_timeout_ms, 10000, 0, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomIntVariable("mgrepl.deferrable_timeout",
+							"Maximum time that a DEFERRABLE transaction waits for a snapshot that is safe on all nodes; 0 means no limit.",
+							"On timeout, the transaction continues with a warning, and its COMMIT can fail.",
+							&mgrepl_deferrable_timeout_ms, 60000, 0, INT_MAX,
+							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomEnumVariable("mgrepl.mode",
 							 "How this session coordinates with sessions on other nodes.",
 							 "optimistic: conflicts between nodes end with SQLSTATE 40001, and reads can be stale; transparent: writers wait for each other, reads are current, and locks apply on all nodes.",

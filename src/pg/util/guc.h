@@ -56,6 +56,7 @@ extern int	mgrepl_quorum;				/* mgrepl.quorum: mg_quorum_rule */
 extern int	mgrepl_weight;				/* mgrepl.weight: 0 to 255 */
 extern int	mgrepl_ddl_wait_timeout_ms; /* mgrepl.ddl_wait_timeout: longest wait for another node's statement, 0 none */
 extern int	mgrepl_ddl_idle_timeout_ms; /* mgrepl.ddl_idle_timeout: how long who has reserved may stand still, 0 none */
+extern int	mgrepl_deferrable_timeout_ms;	/* mgrepl.deferrable_timeout; 0: no limit */
 extern char *mgrepl_ordered_sequences;	/* mgrepl.ordered_sequences: names, or *; pg/nontable/sequence.c */
 extern bool mgrepl_monotonic_sequences; /* mgrepl.monotonic_sequences */
 extern int	mgrepl_mode;		/* mgrepl.mode: MgMode */
