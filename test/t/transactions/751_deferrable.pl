@@ -174,7 +174,7 @@ is($report->run('COMMIT')->{sqlstate}, '40001', 'and the report fails certificat
 {
 	my $dir = PostgreSQL::Test::Utils::tempdir();
 	my %scripts = (
-		receipt => "$begin;\nINSERT INTO receipt SELECT batch FROM control;\n\\sleep 5 ms\nCOMMIT;\n",
+		receipt => "$begin;\nINSERT INTO receipt SELECT batch FROM control;\nCOMMIT;\n",
 		close   => "$begin;\nUPDATE control SET batch = batch + 1;\nCOMMIT;\n",
 		other   => "$begin;\nUPDATE other SET v = v + 1;\nCOMMIT;\n");
 	my (%reported, @errors);

@@ -20,7 +20,9 @@ my $balances = q{SELECT string_agg(v::text, ' ' ORDER BY id) FROM account};
 
 sub upgrade
 {
-	for my $i (@_)
+	my (@nodes) = @_;
+
+	for my $i (@nodes)
 	{
 		$c->node($i)->stop;
 		MgRelease::upgrade($c, $i);
