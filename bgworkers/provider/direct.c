@@ -40,6 +40,7 @@ static int	n_queued = 0;
 static int64 worker_needed_until_us = 0;
 static int64 worker_not_before_us = 0;
 static MgDeferrableNode last_working;	/* the generation that has last accepted writes */
+static uint64 working_from = 0; /* the committed seqno when it last began to accept them */
 
 /* A mailbox can have only one reader. */
 static MgWorkKind worker = {
@@ -99,8 +100,25 @@ void
 mgrepl_provider_note_working(void)
 {
 	if (!mgrepl_node_takes_work())
-		mgrepl_open_writers_distrust(mgrepl_order_committed());
+	{
+		working_from = mgrepl_order_committed();
+		mgrepl_open_writers_distrust(working_from);
+	}
 	last_working = describe_node();
+}
+
+static bool
+has_generation_worked(void)
+{
+	MgDeferrableNode node = describe_node();
+
+	return node.member == last_working.member && node.life == last_working.life;
+}
+
+bool
+mgrepl_provider_predates_working(uint64 last_seen)
+{
+	return !has_generation_worked() || last_seen < working_from;
 }
 
 /* A generation that is still catching up has submitted nothing, so it need not delay readers. */
@@ -109,7 +127,7 @@ serve_safe_snapshot(MgDirectMessage *request)
 {
 	MgDeferrableNode node = describe_node();
 
-	node.knows_writers = node.member != last_working.member || node.life != last_working.life ||
+	node.knows_writers = !has_generation_worked() ||
 		(mg_state_is_synced(mg_node_get_state(mgrepl_me.node)) && mgrepl_node_takes_work());
 	mgrepl_deferrable_serve(request, &node);
 }

@@ -15,4 +15,7 @@ extern void mgrepl_provider_take_direct(uint32 member, const char *bytes, size_t
 /* Call before the node is shown as accepting writes, for pg/lock/deferrable.h. */
 extern void mgrepl_provider_note_working(void);
 
+/* Could a snapshot at this seqno lack what was committed before that call, or is the call due? */
+extern bool mgrepl_provider_predates_working(uint64 last_seen);
+
 #endif							/* MGREPL_PROVIDER_DIRECT_H */

@@ -11,6 +11,7 @@
 #include "utils/memutils.h"
 
 #include "bgworkers/provider/ahead.h"
+#include "bgworkers/provider/direct.h"
 #include "bgworkers/provider/provider_int.h"
 #include "bgworkers/provider/reservations.h"
 #include "host/os/removal.h"
@@ -242,6 +243,32 @@ not_to_be_sent(uint32 slot_no)
 		mgrepl_provider_release_later(trx_id);
 }
 
+/*
+ * A SERIALIZABLE transaction must be strict if its snapshot predates the node's return to the
+ * primary component (decision 0121).  Its backend may have chosen the flags before the node left.
+ * While the node is outside, the core refuses all submissions with its own reason.
+ */
+static bool
+has_outdated_flags(MgSlot *slot)
+{
+	return pg_atomic_read_u64(&slot->serializable) != 0 && (slot->ws_flags & MG_WS_STRICT) == 0 &&
+		mg_state_is_synced(mg_node_get_state(mgrepl_me.node)) &&
+		mgrepl_provider_predates_working(slot->last_seen);
+}
+
+static void
+refuse_outdated(uint32 slot_no)
+{
+	MgSlot	   *slot = mgrepl_slot(slot_no);
+
+	strlcpy(slot->reason, "this node left the primary component during the commit",
+			sizeof(slot->reason));
+	if (slot->in_file)
+		spool_remove(slot_no);
+	mgrepl_seen_forget(slot_no);
+	mgrepl_provider_slot_finish(slot_no, MG_TRX_REFUSE);
+}
+
 void
 mgrepl_provider_take_submissions(void)
 {
@@ -259,6 +286,11 @@ mgrepl_provider_take_submissions(void)
 		if (!mgrepl_slot_shift_from(slot, MG_TRX_SUBMITTED, MG_TRX_TAKE))
 		{
 			not_to_be_sent(slot_no);
+			continue;
+		}
+		if (has_outdated_flags(slot))
+		{
+			refuse_outdated(slot_no);
 			continue;
 		}
 		mgrepl_count(MG_COUNTER_REPLICATED_BYTES, slot->len);
