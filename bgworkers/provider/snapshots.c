@@ -17,6 +17,7 @@
 #include "bgworkers/provider/provider_int.h"
 #include "host/log/home.h"
 #include "host/os/statefile.h"
+#include "pg/lock/open_writers.h"
 #include "pg/node/donor.h"
 #include "pg/node/drain.h"
 #include "pg/node/order.h"
@@ -109,6 +110,7 @@ snapshot_loaded(void)
 	mgrepl_position_note_epoch(&position.uuid, mgrepl_me.data_epoch);
 	mgrepl_provider_claim_origin();
 	mgrepl_order_reset(position.seqno);
+	mgrepl_open_writers_forget_history();
 	mgrepl_me.position = position;
 	mgrepl_me.frozen_at = 0;
 	mgrepl_sequence_forget_all();

@@ -136,6 +136,18 @@ mgrepl_open_writers_distrust(uint64 seqno)
 	writers->unsafe_below = Max(writers->unsafe_below, seqno);
 }
 
+/* Nothing is lost: the node distrusts all earlier writers before it accepts writes again. */
+void
+mgrepl_open_writers_forget_history(void)
+{
+	writers->unsafe_below = 0;
+	pg_atomic_write_u64(&writers->promised, 0);
+	SpinLockAcquire(&writers->mutex);
+	writers->overwritten = 0;
+	memset(writers->risky, 0, sizeof(writers->risky));
+	SpinLockRelease(&writers->mutex);
+}
+
 static bool
 has_writer_before(uint64 seqno)
 {

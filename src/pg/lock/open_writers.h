@@ -36,6 +36,9 @@ extern void mgrepl_open_writer_end(void);
 /* Writers that committed up to "seqno" may be missing from the record. */
 extern void mgrepl_open_writers_distrust(uint64 seqno);
 
+/* Call after a state transfer, which may bring another history with lower seqnos. */
+extern void mgrepl_open_writers_forget_history(void);
+
 /*
  * Checks a snapshot that contains all up to "low", and nothing after "high".  "*cursor" is 0 in the
  * first call for a snapshot.  It lets later calls skip the commits that were already examined.
