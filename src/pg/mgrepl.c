@@ -158,7 +158,7 @@ _PG_init(void)
 	mgrepl_heap_hooks_install();
 	mgrepl_notify_install();
 	mgrepl_logical_message_install();
-	mgrepl_large_object_install();
+	mgrepl_large_object_install(mgrepl_serializable_large_object);
 	mgrepl_prepared_install();
 	mgrepl_slot_functions_install();
 	mgrepl_xact_status_install();

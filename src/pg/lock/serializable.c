@@ -68,6 +68,7 @@
 #include "pg/submit/handover.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/reserved.h"
+#include "pg/submit/sync_wait.h"
 #include "pg/util/compat.h"
 #include "pg/util/extension.h"
 #include "pg/util/guc.h"
@@ -225,6 +226,17 @@ mgrepl_serializable_defer(void)
 {
 	if (XactDeferrable && XactReadOnly)
 		mgrepl_serializable_begin();
+}
+
+void
+mgrepl_serializable_large_object(void)
+{
+	if (!XactDeferrable || !XactReadOnly || !counts() || has_begun())
+		return;
+
+	/* Otherwise the first query could wait for current data, and replace the safe snapshot. */
+	mgrepl_sync_wait_begin_reading();
+	mgrepl_serializable_begin();
 }
 
 void

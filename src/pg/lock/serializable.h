@@ -31,6 +31,9 @@ extern void mgrepl_serializable_begin(void);
 /* The same for a DEFERRABLE transaction only, which should wait before it locks any table. */
 extern void mgrepl_serializable_defer(void);
 
+/* The same before a large object is read, which a fast-path call does without any query. */
+extern void mgrepl_serializable_large_object(void);
+
 /* Record the reads of a query, after ExecutorStart, and of a table that is about to be copied. */
 extern void mgrepl_serializable_query(QueryDesc *query);
 extern void mgrepl_serializable_table(Oid relid);

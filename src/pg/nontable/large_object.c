@@ -188,11 +188,15 @@ touch_bytes(Oid oid, int64 offset, int64 len)
 static Oid *opened = NULL;
 static int	cap_opened = 0;
 
+static void (*precedes_read) (void) = NULL;
+
 static void
 require_readable(void)
 {
-	if (!mgrepl_is_applier && !IsParallelWorker() && mgrepl_in_database())
-		mgrepl_require_readable();
+	if (mgrepl_is_applier || IsParallelWorker() || !mgrepl_in_database())
+		return;
+	precedes_read();
+	mgrepl_require_readable();
 }
 
 static Datum
@@ -378,7 +382,7 @@ shared_import(PG_FUNCTION_ARGS)
 }
 
 void
-mgrepl_large_object_install(void)
+mgrepl_large_object_install(void (*before_read) (void))
 {
 	static const MgReplacement replacements[] = {
 		{F_LO_OPEN, shared_open},
@@ -396,6 +400,7 @@ mgrepl_large_object_install(void)
 		{F_LO_IMPORT_TEXT, shared_import},
 	};
 
+	precedes_read = before_read;
 	mgrepl_builtins_replace(replacements, lengthof(replacements));
 }
 

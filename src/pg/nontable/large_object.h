@@ -15,8 +15,8 @@
 
 #include "core/writeset.h"
 
-/* From _PG_init: the functions that write to them. */
-extern void mgrepl_large_object_install(void);
+/* Call from _PG_init.  "before_read" is called before an object is opened or read as a whole. */
+extern void mgrepl_large_object_install(void (*before_read) (void));
 
 /* From the hook on objects: one was made, or goes, in a session whose changes are captured. */
 extern void mgrepl_large_object_made(Oid oid);

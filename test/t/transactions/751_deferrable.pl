@@ -170,6 +170,27 @@ is($report->run('COMMIT')->{sqlstate}, '40001', 'and the report fails certificat
 	like($dump, qr/^1\t-11$/m, 'with the withdrawal');
 }
 
+# ---- a fast-path call reads a large object before the first query ----
+{
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;
+	my $file = PostgreSQL::Test::Utils::tempdir() . '/object';
+	my $reader = $c->session(2);
+
+	$c->sql(1, q{SELECT lo_from_bytea(4711, 'old')});
+	deposit_beside($writer, $balances);
+	$reader->run("\\lo_export 4711 $file");	# libpq runs a query before its first such call
+	$reader->run($begin_report);
+	$reader->start("\\lo_export 4711 $file");
+	MgCluster::wait_for('the export to wait or end', sub {
+		$reader->finished || $c->sql(2, q{SELECT count(*) FROM pg_stat_activity
+			WHERE state = 'fastpath function call' AND now() - state_change > '0.5 s'}) });
+	$writer->run("$withdraw; SELECT lo_put(4711, 0, 'new'); COMMIT");
+	$reader->finish;
+	is(PostgreSQL::Test::Utils::slurp_file($file) . ' ' . $reader->run($balances)->{out},
+		'new -11 20', 'a large object and the tables are read with the same safe snapshot');
+	$reader->quit;
+}
+
 # ---- a steady stream of writers: no receipt may appear in a batch that a report saw closed ----
 {
 	my $dir = PostgreSQL::Test::Utils::tempdir();
