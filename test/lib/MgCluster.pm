@@ -559,6 +559,14 @@ sub pause
 	return;
 }
 
+# SIGSTOP of one session, which must be waiting.  resume() of its node continues it.
+sub pause_backend
+{
+	my ($self, $pid) = @_;
+	_suspend($pid);
+	return;
+}
+
 # The node goes on with the processes that it has: it gets no new session and no new worker.
 sub pause_postmaster
 {

@@ -10,6 +10,8 @@ use Test::More;
 my $c = MgCluster->new(nodes => 3, fixed_leader => 1, setup => <<'SQL');
 CREATE TABLE account (id int PRIMARY KEY, v int);
 INSERT INTO account VALUES (1, 0), (2, 0);
+CREATE TABLE other AS SELECT 0 AS v;
+CREATE TABLE copies (v int);
 SQL
 
 my $begin = 'BEGIN ISOLATION LEVEL SERIALIZABLE';
@@ -42,7 +44,26 @@ sub report_commits
 	return $report->run('COMMIT')->{ok};
 }
 
+# Between two polls, 1,100 harmless writers displace the record of the harmful one.  They are risky,
+# because they miss the change of an open transaction.
 my $writer = start_writer_and_report();
+{
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;
+
+	$c->pause_backend($pid);
+	ok($writer->run('UPDATE account SET v = -11 WHERE id = 1; COMMIT')->{ok}, 'a writer commits');
+	$writer->run("$begin; UPDATE other SET v = 1");
+	$c->sql(3, q{SET default_transaction_isolation = serializable;
+		DO $$ BEGIN FOR i IN 1..1100 LOOP INSERT INTO copies TABLE other; COMMIT; END LOOP; END $$});
+	$writer->run('ROLLBACK');
+	$c->resume(2);
+}
+is($report->finish->{out}, '-11 20', 'a report that has missed too many writers takes a new snapshot');
+ok(report_commits(), 'and is not certified');
+$writer->quit;
+
+$c->settle;
+$writer = start_writer_and_report();
 $c->pause(3, 1);
 is($report->finish->{out}, '0 20', 'a report goes on when the node of a writer is evicted');
 $c->resume(3);
