@@ -242,7 +242,8 @@ decode_listed(MgTableRef *ref, MgOpenTable *t, mg_reader *reader)
 static MgOpenTable *
 open_ref(const MgTableRef *ref)
 {
-	return mgrepl_table_is_open(ref->table) ? ref->table->open : mgrepl_table_use(ref->table, ref->fingerprint, &ref->identity);
+	return mgrepl_table_is_open(ref->table) ? ref->table->open :
+		mgrepl_table_use(ref->table, ref->fingerprint, &ref->identity, ref->only_locks);
 }
 
 /* Fills old_row and new_row as far as the event has them; *key is the one that finds the row. */
@@ -676,10 +677,11 @@ static void
 apply_relation_event(const MgNaming *naming, MgApplyPoint *at)
 {
 	MgTable    *table = mgrepl_table_by_name(&naming->name);
+	bool		only_locks = (naming->flags & MG_RELATION_LOCKS) != 0;
 	MgTableRef *ref;
 
 	at->name = &table->name;
-	(void) mgrepl_table_use(table, naming->fingerprint, &naming->identity);
+	(void) mgrepl_table_use(table, naming->fingerprint, &naming->identity, only_locks);
 	if (mgrepl_trx.n_refs == mgrepl_trx.refs_cap)
 	{
 		mgrepl_trx.refs_cap *= 2;
@@ -690,6 +692,7 @@ apply_relation_event(const MgNaming *naming, MgApplyPoint *at)
 	ref->number = naming->number;
 	ref->fingerprint = naming->fingerprint;
 	ref->identity = naming->identity;
+	ref->only_locks = only_locks;
 	ref->compression = compression_of(naming->flags);
 	ref->search_path = naming->search_path;
 	ref->table = table;

@@ -170,7 +170,8 @@ typedef struct MgOpenTable
 {
 	MgTable    *table;
 	Relation	rel;
-	LOCKMODE	mode;			/* less than RowExclusiveLock: a prepared transaction keeps writers out */
+	LOCKMODE	mode;			/* less than RowExclusiveLock: a prepared transaction keeps writers out ... */
+	bool		only_locks;		/* ... or it was opened only to lock rows */
 	EState	   *estate;
 	int			n_indexes;
 	MgOpenIndex *indexes;
@@ -208,6 +209,7 @@ typedef struct MgTableRef
 	int			compression;	/* default_toast_compression of the origin's session */
 	char	   *search_path;	/* its search_path; NULL: nothing depends on it */
 	Oid			emptied;		/* the table that a TRUNCATE event has emptied under this number; invalid: none */
+	bool		only_locks;		/* MG_RELATION_LOCKS */
 	bool		keys_compared;	/* at the first row that it changes */
 	MgTable    *table;
 	int			n_listed;
@@ -290,8 +292,12 @@ extern bool mgrepl_next_old_row(const MgApplyPoint *at, uint64 *offset, const Mg
 extern void mgrepl_tables_init(void);
 extern MgTable *mgrepl_table_by_name(const MgTableName *name);	/* perhaps not built yet */
 
-/* The table, open in this transaction, equal to the origin's; ERROR if it is not here or differs. */
-extern MgOpenTable *mgrepl_table_use(MgTable *table, uint64 fingerprint, const MgIdentity *identity);
+/*
+ * The table, open in this transaction, equal to the origin's; ERROR if it is not here or differs.
+ * With "only_locks", no row of it may be changed before the next call without that.
+ */
+extern MgOpenTable *mgrepl_table_use(MgTable *table, uint64 fingerprint, const MgIdentity *identity,
+									 bool only_locks);
 extern bool mgrepl_table_is_open(const MgTable *table);
 
 /* The same if this writeset has used it before, whatever a statement of the writeset has made of it since; NULL if it is gone. */

@@ -78,7 +78,7 @@ open_table(const LegacyTable *named)
 				 errmsg("table \"%s.%s\" differs from the origin's",
 						named->name.schema, named->name.table)));
 	table_close(rel, NoLock);
-	return mgrepl_table_use(mgrepl_table_by_name(&named->name), fingerprint, &whole_row);
+	return mgrepl_table_use(mgrepl_table_by_name(&named->name), fingerprint, &whole_row, false);
 }
 
 static MgOpenTable *

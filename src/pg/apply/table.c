@@ -446,10 +446,15 @@ find_by_name(const MgTableName *name)
  * modes.  So it did at the origin: a writeset that only says so must not wait for it.
  */
 static LOCKMODE
-lock_for_use(Oid relid)
+lock_for_use(Oid relid, bool only_locks)
 {
 	TransactionId prepared;
 
+	if (only_locks)
+	{
+		LockRelationOid(relid, RowShareLock);
+		return RowShareLock;
+	}
 	if (likely(ConditionalLockRelationOid(relid, RowExclusiveLock)))
 		return RowExclusiveLock;
 	prepared = mgrepl_beside_prepared_holder(relid, RowExclusiveLock);
@@ -468,7 +473,7 @@ lock_for_use(Oid relid)
  * the name may have moved meanwhile: look again whenever an invalidation came.
  */
 static Oid
-lock_by_name(MgTable *table, LOCKMODE *mode)
+lock_by_name(MgTable *table, bool only_locks, LOCKMODE *mode)
 {
 	Oid			locked = InvalidOid;
 
@@ -482,7 +487,7 @@ lock_by_name(MgTable *table, LOCKMODE *mode)
 		{
 			if (OidIsValid(locked))
 				UnlockRelationOid(locked, *mode);
-			*mode = lock_for_use(relid);
+			*mode = lock_for_use(relid, only_locks);
 			locked = relid;
 		}
 		if (seen == SharedInvalidMessageCounter)
@@ -685,7 +690,7 @@ same_identity(const MgIdentity *a, const MgIdentity *b)
  * schema can be renamed under us, so the name is looked up again if any was.
  */
 MgOpenTable *
-mgrepl_table_use(MgTable *table, uint64 fingerprint, const MgIdentity *identity)
+mgrepl_table_use(MgTable *table, uint64 fingerprint, const MgIdentity *identity, bool only_locks)
 {
 	/* Named in another way than by the writeset before: a segment begins, no row of it is pending. */
 	if (table->built && !same_identity(&table->identity, identity))
@@ -694,12 +699,16 @@ mgrepl_table_use(MgTable *table, uint64 fingerprint, const MgIdentity *identity)
 			mgrepl_table_close(table->open);
 		table->stale = true;
 	}
+
+	/* An earlier writeset of the group has only locked rows, so the table's lock is too weak. */
+	if (mgrepl_table_is_open(table) && table->open->only_locks && !only_locks)
+		mgrepl_table_close(table->open);
 	if (unlikely(mgrepl_apply_saves_locks) && !mgrepl_table_is_open(table))
 		save_locks();
 	if (!mgrepl_table_is_open(table) || table->names_seen != names_changed)
 	{
 		LOCKMODE	mode = NoLock;
-		Oid			relid = lock_by_name(table, &mode);
+		Oid			relid = lock_by_name(table, only_locks, &mode);
 
 		if (mgrepl_table_is_open(table) && RelationGetRelid(table->open->rel) != relid)
 			mgrepl_table_close(table->open);
@@ -714,6 +723,7 @@ mgrepl_table_use(MgTable *table, uint64 fingerprint, const MgIdentity *identity)
 			if (!table->built || table->stale || table->relid != relid)
 				learn_table(table, rel, identity);
 			table->open = open_table(table, rel, mode);
+			table->open->only_locks = only_locks;
 			table->opened_in = mgrepl_trx.serial;
 			table->open->next = mgrepl_trx.open;
 			mgrepl_trx.open = table->open;
@@ -755,5 +765,5 @@ mgrepl_table_again(MgTable *table, Oid relid)
 	rel = table_open(relid, RowExclusiveLock);
 	fingerprint = mgrepl_relation_fingerprint(rel);
 	table_close(rel, NoLock);
-	return mgrepl_table_use(table, fingerprint, &none);
+	return mgrepl_table_use(table, fingerprint, &none, false);
 }

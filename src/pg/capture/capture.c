@@ -41,6 +41,7 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
+#include "utils/syscache.h"
 
 #include "core/buf.h"
 #include "core/writeset.h"
@@ -57,6 +58,7 @@
 #include "pg/node/error.h"
 #include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
+#include "pg/node/upgrade.h"
 #include "pg/nontable/large_object.h"
 #include "pg/nontable/sequence_unlogged.h"
 #include "pg/util/acting.h"
@@ -247,15 +249,45 @@ put_identity_columns(mg_buf *body, const MgRelInfo *info)
 			mg_buf_put_u16(body, i);
 }
 
+static bool
+has_primary_key(const MgRelInfo *info)
+{
+	HeapTuple	index = SearchSysCacheCopy1(INDEXRELID, ObjectIdGetDatum(info->key));
+
+	return HeapTupleIsValid(index) && ((Form_pg_index) GETSTRUCT(index))->indisprimary;
+}
+
+/*
+ * Adds the branch keys of a table whose rows are only locked.  Unlike a writer, the transaction
+ * passes DDL that locks the table in SHARE mode, and DDL on the tables that it references.
+ */
+static void
+add_branches_of_locker(const MgRelInfo *info)
+{
+	bool		has_lasting_names = has_primary_key(info);
+	ListCell   *cell;
+
+	mgrepl_capture_key(mg_key_make(mgrepl_key_hash_database(), MG_KEY_KEY_SHARE));
+	foreach(cell, lcons_oid(info->relid, mgrepl_tree_ancestors(info->relid)))
+	{
+		mgrepl_capture_key(mgrepl_tree_key(lfirst_oid(cell), MG_KEY_KEY_SHARE));
+		if (!has_lasting_names)
+			mgrepl_capture_key(mgrepl_tree_lockers_key(lfirst_oid(cell), MG_KEY_KEY_SHARE));
+	}
+}
+
 /*
  * The table's first row in this writeset, or the first since its description
  * changed: its RELATION event and branch keys.  If its rows have moved to
  * another file meanwhile (CLUSTER), the addresses of before mean nothing any
  * longer; if they are found in another way, they are not to be found in both at
  * once: what was captured until now is settled first.
+ *
+ * "only_locks" means that only LOCK events follow.  It has no effect if the writeset already has
+ * the table.
  */
 static void
-announce(MgRelInfo *info, Relation rel)
+announce(MgRelInfo *info, Relation rel, bool only_locks)
 {
 	static mg_buf body;
 	uint32		number = mgrepl_open.at.n_tables + 1;
@@ -270,6 +302,7 @@ announce(MgRelInfo *info, Relation rel)
 
 		if (other->relid != info->relid)
 			continue;
+		only_locks = false;
 		if (other->file == info->file)
 			storage = mgrepl_open.tables[i].storage;
 		else
@@ -281,6 +314,8 @@ announce(MgRelInfo *info, Relation rel)
 		flags |= MG_RELATION_LZ4;
 	if (info->compared_by_users != NIL)
 		flags |= MG_RELATION_PATH;
+	if (only_locks)
+		flags |= MG_RELATION_LOCKS;
 
 	mg_buf_reset(&body);
 	mg_buf_put_u32(&body, number);
@@ -322,7 +357,10 @@ announce(MgRelInfo *info, Relation rel)
 	mgrepl_open_begin_event();
 	mgrepl_open_put_body(&body);
 	mgrepl_open_end_event(MG_EVENT_RELATION, number, (flags & MG_RELATION_BARRIER) != 0 ? MG_LOCAL_BARRIER : 0, NULL, NULL);
-	mgrepl_keys_branches(info->keys);
+	if (only_locks)
+		add_branches_of_locker(info);
+	else
+		mgrepl_keys_branches(info->keys);
 
 	info->announced = mgrepl_writeset_number;
 	info->number = number;
@@ -341,7 +379,7 @@ same_session(const MgRelInfo *info)
 
 /* The description, named in the writeset; something of the table follows. */
 static MgRelInfo *
-announced(Relation rel)
+announced(Relation rel, bool only_locks)
 {
 	MgRelInfo  *info;
 
@@ -349,7 +387,7 @@ announced(Relation rel)
 	info = mgrepl_relation_get(rel);
 	if (info->announced != mgrepl_writeset_number || !same_session(info))
 	{
-		announce(info, rel);
+		announce(info, rel, only_locks);
 		mgrepl_unsent_check_table(rel);
 		for (int i = 0; rel->trigdesc != NULL && i < rel->trigdesc->numtriggers; i++)
 			mgrepl_xact()->may_defer_triggers |= rel->trigdesc->triggers[i].tgdeferrable;
@@ -673,7 +711,7 @@ mgrepl_capture_row(PG_FUNCTION_ARGS)
 	if (unlikely(mgrepl_ddl_inside.trigger))
 		mgrepl_ddl_script_trigger_writes(RelationGetRelid(rel));
 
-	info = announced(rel);
+	info = announced(rel, false);
 	mgrepl_conflict_note_write(info->relid, info->schema, info->name);
 
 	/* This comes first, because an index expression can cause the description to be replaced. */
@@ -729,7 +767,11 @@ mgrepl_capture_finds_rows(Relation rel)
 void
 mgrepl_capture_locked_row(Relation rel, TupleTableSlot *row, mg_key_strength strength)
 {
-	MgRelInfo  *info = announced(rel);
+	/*
+	 * No change follows, because locks are captured last.  Appliers take a writer's lock on the
+	 * table for a prepared transaction, and in release 1.6, so it then needs a writer's keys.
+	 */
+	MgRelInfo  *info = announced(rel, !mgrepl_xact()->preparing && mgrepl_upgrade_is_complete());
 	MgRowChange change = {.info = info,.old = row,.lock = strength};
 
 	/*
@@ -771,7 +813,7 @@ mgrepl_capture_locked_table(Relation rel, LOCKMODE mode)
 		mgrepl_capture_message(&body);
 		return;
 	}
-	info = announced(rel);
+	info = announced(rel, false);
 	mg_buf_put_u32(&body, info->number);
 	mg_buf_put_u8(&body, mode);
 	mgrepl_open_begin_event();
@@ -785,7 +827,7 @@ void
 mgrepl_capture_contents_begin(Relation rel)
 {
 	static mg_buf body;
-	MgRelInfo  *info = announced(rel);
+	MgRelInfo  *info = announced(rel, false);
 
 	if (rel->rd_createSubid == InvalidSubTransactionId && rel->rd_rel->relkind != RELKIND_MATVIEW)
 		mgrepl_unsent_note();	/* appliers lock more to replace its contents */
@@ -799,7 +841,7 @@ mgrepl_capture_contents_begin(Relation rel)
 void
 mgrepl_capture_untold(Relation rel, TupleTableSlot *row, bool gone)
 {
-	MgRelInfo  *info = announced(rel);
+	MgRelInfo  *info = announced(rel, false);
 	MgRowChange change = {.info = info,.number = ++mgrepl_open.rows};
 
 	if (RelationGetFKeyList(rel) != NIL)

@@ -49,6 +49,7 @@
 #define MG_RELATION_BARRIER	0x01
 #define MG_RELATION_LZ4		0x02	/* so the origin compresses what no column says otherwise about */
 #define MG_RELATION_PATH	0x04	/* functions of users compare its values: the origin's search_path stands at the end */
+#define MG_RELATION_LOCKS	0x08	/* the writeset only locks rows of the table */
 
 /* How far the writeset has come. */
 typedef struct MgPosition

@@ -80,6 +80,12 @@ mgrepl_tree_writers_key(uint64 table, mg_key_strength strength)
 	return mg_key_make(mgrepl_hash_text("writers", mg_key_get_hash(table)), strength);
 }
 
+mg_key
+mgrepl_tree_lockers_key(Oid relid, mg_key_strength strength)
+{
+	return mg_key_make(mgrepl_hash_text("lockers", mgrepl_ddl_table_key(relid)), strength);
+}
+
 mg_key *
 mgrepl_tree_keys_of_writer(Oid relid, uint32 *n)
 {

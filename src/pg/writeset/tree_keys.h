@@ -37,7 +37,14 @@ extern mg_key mgrepl_tree_children_key(Oid relid, mg_key_strength strength);
  */
 extern mg_key mgrepl_tree_writers_key(uint64 table, mg_key_strength strength);
 
-/* Returns both keys of the table and of each ancestor, shared, with room for two more. */
+/*
+ * The lockers' key.  A transaction that only locks rows shares the table's own key, but not the
+ * writers' key.  Without a primary key it also shares this one, which CREATE UNIQUE INDEX takes
+ * because it can change how the rows are named.
+ */
+extern mg_key mgrepl_tree_lockers_key(Oid relid, mg_key_strength strength);
+
+/* Returns a writer's two keys for the table and each ancestor, with room for two more. */
 extern mg_key *mgrepl_tree_keys_of_writer(Oid relid, uint32 *n);
 
 /* Appends the keys of the table's ancestors to a palloc'd array, and leaves room for two more. */

@@ -56,6 +56,7 @@
 #include "pg/util/compat.h"
 #include "pg/util/extension.h"
 #include "pg/writeset/ddl_inside.h"
+#include "pg/writeset/tree_keys.h"
 
 /* ---- functions that serve several statement types ---- */
 
@@ -243,8 +244,14 @@ mgrepl_ddl_plan_create_table_as(DdlPlan *plan, Node *parsetree)
 void
 mgrepl_ddl_plan_create_index(DdlPlan *plan, Node *parsetree)
 {
+	IndexStmt  *stmt = castNode(IndexStmt, parsetree);
+	Oid			relid;
+
 	plan->lets_lock_rows = true;
 	mgrepl_ddl_plan_relation(plan, parsetree);
+	relid = stmt->unique && plan->queues ? RangeVarGetRelid(stmt->relation, NoLock, true) : InvalidOid;
+	if (OidIsValid(relid) && mgrepl_ddl_is_older_table(relid))
+		mgrepl_ddl_add_key(plan, mgrepl_tree_lockers_key(relid, MG_KEY_UPDATE), MG_KEY_UPDATE);
 }
 
 /* Analysis locks the tables of the query, and a plan keeps no locks: its subtransaction gives them back. */
