@@ -64,6 +64,7 @@
 #include "pg/patch/transaction.h"
 #include "pg/submit/message.h"
 #include "pg/submit/reservation.h"
+#include "pg/submit/reserved.h"
 #include "pg/submit/takeover.h"
 #include "pg/util/compat.h"
 #include "pg/util/run_as.h"
@@ -321,6 +322,9 @@ finish(const char *name, Kind kind)
 			take_turns(&message);
 		if (mgrepl_commit_message(&message) != 0)
 			return;
+
+		/* Outside the main database, the message has a key that DDL can reserve. */
+		mgrepl_reserved_wait_keys(message.keys, message.n_keys);
 
 		/* Another session ends it, which will be visible here in a moment. */
 		mgrepl_sleep(RETRY_MS, MG_WAIT_SESSION);

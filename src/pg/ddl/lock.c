@@ -42,6 +42,7 @@
 
 #include "core/writeset.h"
 #include "pg/catalog/ddl_reach.h"
+#include "pg/catalog/ddl_sequences.h"
 #include "pg/catalog/ddl_tree.h"
 #include "pg/conflict/standstill.h"
 #include "pg/ddl/concurrent/detach.h"
@@ -678,9 +679,15 @@ mgrepl_ddl_wait_create_view(Node *parsetree)
 void
 mgrepl_ddl_wait_for_tables(const DdlStatementType *type, Node *parsetree)
 {
+	ListCell   *lc;
+
 	mgrepl_names_wait_to_change(parsetree);
 	if (type->wait != NULL)
 		type->wait(parsetree);
 	else if (type->lock != NoLock)
 		wait_for(mgrepl_ddl_relation_field(type, parsetree), type->lock);
+
+	/* A transaction that has called nextval() could allocate no more once the key is reserved. */
+	foreach(lc, mgrepl_is_transparent() ? mgrepl_ddl_changed_sequences(parsetree) : NIL)
+		wait_for_relid(lfirst_oid(lc), ShareRowExclusiveLock, false);
 }

@@ -21,6 +21,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "commands/extension.h"
@@ -312,6 +313,21 @@ may_rename_other_tables(const DdlPlan *plan, const Node *stmt)
 		 ((const AlterObjectSchemaStmt *) stmt)->objectType == OBJECT_EXTENSION);
 }
 
+/* Appends the tables' sequences that a script has changed, which its plan could not foresee. */
+static List *
+with_changed_sequences(const DdlPlan *plan, List *tables)
+{
+	List	   *sequences = NIL;
+	ListCell   *table;
+	ListCell   *lc;
+
+	foreach(table, plan->script ? tables : NIL)
+		foreach(lc, getOwnedSequences(lfirst_oid(table)))
+			if (CheckRelationOidLockedByMe(lfirst_oid(lc), ShareRowExclusiveLock, true))
+				sequences = lappend_oid(sequences, lfirst_oid(lc));
+	return list_concat(tables, sequences);
+}
+
 /*
  * Tables that it has locked against writers, though nobody knew beforehand: those
  * of other nodes are kept away now, too.  What one of them has committed meanwhile
@@ -328,7 +344,8 @@ cover_locked_tables(const DdlPlan *plan, const Node *parsetree)
 	if (!mgrepl_in_database() || plan->everything)
 		return;
 	CommandCounterIncrement();
-	foreach(lc, may_rename_other_tables(plan, parsetree) ? mgrepl_ddl_locked_tables(ShareLock) :
+	foreach(lc, may_rename_other_tables(plan, parsetree) ?
+			with_changed_sequences(plan, mgrepl_ddl_locked_tables(ShareLock)) :
 			mgrepl_strong_locks_take())
 	{
 		mg_key		key = mgrepl_ddl_table_key(lfirst_oid(lc));

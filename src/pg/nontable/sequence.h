@@ -142,6 +142,7 @@ typedef struct MgSequence
 	bool		is_on_its_way;	/* the sequencer has taken it up */
 	bool		is_given_up;	/* setval(): its session does not wait any longer */
 	bool		is_queued;		/* its request is ordered, so any later block answers it */
+	bool		meets_reservation;	/* its last attempt has lost against one */
 	uint32		losses;			/* attempts that have lost against a writeset */
 	uint8		set_how;		/* MG_SET_* */
 	int64		set_value;
@@ -252,8 +253,8 @@ extern void mgrepl_sequence_raise_floor(Oid relid, int64 value, uint64 token);
 /*
  * Has the sequencer take a block or a number, or set the sequence, and waits until that is
  * committed here.  DONE or EXHAUSTED.  Raises if the node takes no writes, on a
- * cancel, and after lock_timeout or mgrepl.ddl_wait_timeout: another node may be
- * changing the sequence's definition.
+ * cancel, and after lock_timeout or mgrepl.ddl_wait_timeout.  If another node is changing
+ * the sequence, the session waits for that transaction as pg/submit/reserved.h describes.
  */
 extern MgSequenceAnswer mgrepl_sequence_ask(Oid relid, MgSequenceAsk ask, int64 value, uint8 how);
 

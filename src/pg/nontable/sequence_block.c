@@ -20,8 +20,8 @@
  *
  * The row is written as PostgreSQL's setval() does it, but without a lock on the
  * relation, which a waiting session may hold.  Nobody needs to be kept out: a
- * statement that gives the sequence another file has reserved its name, or that of
- * its table, in the whole cluster.
+ * statement that gives the sequence another file has reserved its name in the
+ * whole cluster (pg/catalog/ddl_sequences.h).
  *
  * Rejected: an ordinary table with a row for each sequence (names change, OIDs
  * differ between nodes; and pg_dump would show a position that other nodes have
@@ -57,6 +57,7 @@
 #include "pg/node/final_error.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
+#include "pg/node/upgrade.h"
 #include "pg/nontable/sequence.h"
 #include "pg/nontable/sequence_first.h"
 #include "pg/nontable/sequence_queue.h"
@@ -545,6 +546,41 @@ note_other_node(Oid relid, uint64 distance)
 	SpinLockRelease(&set->mutex);
 }
 
+/* ---- keys ---- */
+
+static mg_key
+key_of(Oid relid, mg_key_strength strength)
+{
+	mg_key		key = mgrepl_ddl_table_key(relid);
+
+	/* Without a lock, the relation or its schema can be dropped at any time. */
+	if (key == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("relation with OID %u does not exist", relid)));
+	return mg_key_make(key, strength);
+}
+
+/* Stores the keys of a writeset that moves the sequence, and returns their number. */
+static uint32
+keys_of(Oid relid, mg_key_strength strength, mg_key keys[MG_MESSAGE_KEYS_MAX])
+{
+	uint32		n = 0;
+	Oid			table;
+	int32		column;
+
+	keys[n++] = mg_key_make(mgrepl_key_hash_database(), MG_KEY_KEY_SHARE);
+	keys[n++] = key_of(relid, strength);
+
+	/* DDL of release 1.6 can change an owned sequence with only the key of its table. */
+	if (!mgrepl_upgrade_is_complete() &&
+		(sequenceIsOwned(relid, DEPENDENCY_AUTO, &table, &column) ||
+		 sequenceIsOwned(relid, DEPENDENCY_INTERNAL, &table, &column)))
+		keys[n++] = key_of(table, MG_KEY_KEY_SHARE);
+	mg_keys_normalize(keys, &n);
+	return n;
+}
+
 /* ---- asking ---- */
 
 void
@@ -627,7 +663,7 @@ static void
 put_answer(MgSequence *s, MgSequenceAnswer what)
 {
 	s->ask = MG_ASK_NOTHING;
-	s->is_on_its_way = s->is_given_up = s->is_queued = false;
+	s->is_on_its_way = s->is_given_up = s->is_queued = s->meets_reservation = false;
 	s->losses = 0;
 	s->ends = what == MG_ANSWER_EXHAUSTED;
 	s->answer[s->answers++ % lengthof(s->answer)] = what;
@@ -642,7 +678,7 @@ answer(MgSequenceSet *set, MgSequence *s, MgSequenceAnswer what)
 	ConditionVariableBroadcast(&mgrepl_sequences->answered);
 }
 
-/* What keeps a sequence from this node for long is a statement of another one, which may wait for what this session holds. */
+/* Limits the wait for the sequencer, which a reservation that this node cannot list may block. */
 static void
 check_patience(TimestampTz start)
 {
@@ -669,14 +705,44 @@ check_patience(TimestampTz start)
 			 mgrepl_errfinal()));
 }
 
+/*
+ * If a reservation blocks the sequencer, waits for its holder, so that the deadlock detector sees
+ * the wait.  Returns true if it has waited.  The weak key ignores other nodes' sequencers.
+ */
+static bool
+wait_for_reserver(Oid relid)
+{
+	MgSequenceSet *set = set_of(relid);
+	const MgSequence *s;
+	bool		is_blocked;
+	mg_key		keys[MG_MESSAGE_KEYS_MAX];
+	uint32		n;
+
+	SpinLockAcquire(&set->mutex);
+	s = find(set, relid);
+	is_blocked = s != NULL && s->meets_reservation;
+	SpinLockRelease(&set->mutex);
+	if (!is_blocked || mgrepl_ddl_table_key(relid) == 0)
+		return false;
+	n = keys_of(relid, MG_KEY_KEY_SHARE, keys);
+	if (!mgrepl_reserved_by_others(keys, n))
+		return false;
+	ConditionVariableCancelSleep();
+	mgrepl_reserved_wait_keys(keys, n);
+	return true;
+}
+
+/* A wait for another transaction has its own limits, so "*start" is reset after it. */
 static void
-wait_for_answer(Oid relid, Ticket ticket, TimestampTz start, MgSequenceAnswer *what)
+wait_for_answer(Oid relid, Ticket ticket, TimestampTz *start, MgSequenceAnswer *what)
 {
 	while (!is_answered(relid, ticket, what))
 	{
+		if (wait_for_reserver(relid))
+			*start = GetCurrentTimestamp();
 		if (ConditionVariableTimedSleep(&mgrepl_sequences->answered, LOOK_MS, MgWaitEvent(SEQUENCE)))
 			mgrepl_commit_require_ready();
-		check_patience(start);
+		check_patience(*start);
 		if (mgrepl_database_number() != 0)
 			call_further_sequencer();	/* it may have ended, or have found no room */
 	}
@@ -801,7 +867,7 @@ raise_unknown(const char *name)
 }
 
 static void
-wait_or_withdraw(Setting *setting, TimestampTz start, MgSequenceAnswer *what)
+wait_or_withdraw(Setting *setting, TimestampTz *start, MgSequenceAnswer *what)
 {
 	PG_ENSURE_ERROR_CLEANUP(withdraw, PointerGetDatum(setting));
 	{
@@ -811,7 +877,7 @@ wait_or_withdraw(Setting *setting, TimestampTz start, MgSequenceAnswer *what)
 }
 
 static void
-wait_until_set(Oid relid, Ticket ticket, TimestampTz start, MgSequenceAnswer *what)
+wait_until_set(Oid relid, Ticket ticket, TimestampTz *start, MgSequenceAnswer *what)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	Setting		setting = {.relid = relid,.ticket = ticket};
@@ -851,9 +917,9 @@ mgrepl_sequence_ask(Oid relid, MgSequenceAsk ask, int64 value, uint8 how)
 		ConditionVariablePrepareToSleep(&mgrepl_sequences->answered);
 		asked = put_question(relid, ask, value, how, &ticket);
 		if (asked && ask == MG_ASK_SET)
-			wait_until_set(relid, ticket, start, &answer);
+			wait_until_set(relid, ticket, &start, &answer);
 		else
-			wait_for_answer(relid, ticket, start, &answer);
+			wait_for_answer(relid, ticket, &start, &answer);
 		ConditionVariableCancelSleep();
 		if (!asked)
 			answer = MG_ANSWER_FAILED;
@@ -1158,33 +1224,6 @@ block_size(const MgSequence *s, const FormData_pg_sequence *def)
 	return Min(Max(size, (uint64) def->seqcache), MG_BLOCK_MAX);
 }
 
-static mg_key
-key_of(Relation rel)
-{
-	char	   *schema = get_namespace_name(RelationGetNamespace(rel));
-
-	/* Without a lock, the schema can be dropped at any time. */
-	if (schema == NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_UNDEFINED_SCHEMA),
-				 errmsg("schema with OID %u does not exist", RelationGetNamespace(rel))));
-	return mg_key_make(mgrepl_key_hash_table(schema, RelationGetRelationName(rel)), MG_KEY_NO_KEY_UPDATE);
-}
-
-static void
-add_keys(MgMessage *message, Relation rel)
-{
-	Oid			table;
-	int32		column;
-
-	message->keys[message->n_keys++] = mg_key_make(mgrepl_key_hash_database(), MG_KEY_KEY_SHARE);
-	message->keys[message->n_keys++] = key_of(rel);
-	if (sequenceIsOwned(RelationGetRelid(rel), DEPENDENCY_AUTO, &table, &column) ||
-		sequenceIsOwned(RelationGetRelid(rel), DEPENDENCY_INTERNAL, &table, &column))
-		message->keys[message->n_keys++] =
-			mg_key_make(mgrepl_key_hash_table(get_namespace_name(get_rel_namespace(table)), get_rel_name(table)), MG_KEY_KEY_SHARE);
-}
-
 static inline int64
 last_number(const MgNumbers *numbers, int64 increment)
 {
@@ -1399,7 +1438,7 @@ prepare(MgMessage *message)
 		mgrepl_allocation_encode(&body, &now.allocation);
 	message->body = body.data;
 	message->len = (uint32) body.len;
-	add_keys(message, now.rel);
+	message->n_keys = keys_of(now.asked.relid, MG_KEY_NO_KEY_UPDATE, message->keys);
 	return true;
 }
 
@@ -1453,7 +1492,7 @@ reserve_if_starved(void)
 	rel = open_shared(now.asked.relid);
 	if (rel == NULL)
 		return false;
-	key = key_of(rel);
+	key = key_of(now.asked.relid, MG_KEY_NO_KEY_UPDATE);
 	RelationClose(rel);
 	return mgrepl_reservation_lock(&key, 1, false);
 }
@@ -1561,6 +1600,7 @@ leave_for_later(void)
 	SpinLockAcquire(&now.set->mutex);
 	is_wanted = !now.of->is_given_up;
 	now.of->is_on_its_way = !is_wanted;
+	now.of->meets_reservation = now.winner == 0;
 	if (now.winner != 0)
 		now.of->losses++;
 	SpinLockRelease(&now.set->mutex);

@@ -190,6 +190,7 @@ classify(DdlPlan *plan, Node *parsetree)
 	if (plan->what == DDL_REPLICATED)
 	{
 		add_reached_keys(plan, parsetree);
+		mgrepl_ddl_add_sequence_keys(plan, parsetree);
 		plan->everything |= plan->n_keys > DDL_KEYS_MAX;
 		narrow(plan, parsetree);
 		if (!plan->wide && mgrepl_ddl_changes_used_type(parsetree))

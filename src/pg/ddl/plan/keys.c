@@ -4,13 +4,13 @@
 #include "postgres.h"
 
 #include "catalog/catalog.h"
-#include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "common/hashfn.h"
 #include "utils/lsyscache.h"
 
 #include "pg/catalog/ddl_reach.h"
+#include "pg/catalog/ddl_sequences.h"
 #include "pg/ddl/plan/plan_int.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/tree_keys.h"
@@ -145,13 +145,11 @@ stops_writers_of_ancestor(const DdlPlan *plan, Oid relid)
 	return false;
 }
 
-/* A sequence's allocations have the key of its owner, but not those of the owner's ancestors. */
 static bool
 is_implied(const DdlPlan *plan, Oid relid)
 {
-	return (has_ancestor(plan, relid, plan->lets_write ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE) ||
-			(takes_writers_key(plan) && stops_writers_of_ancestor(plan, relid))) &&
-		getOwnedSequences(relid) == NIL;
+	return has_ancestor(plan, relid, plan->lets_write ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE) ||
+		(takes_writers_key(plan) && stops_writers_of_ancestor(plan, relid));
 }
 
 static void
@@ -170,7 +168,12 @@ add_table_keys(DdlPlan *plan, const char *schema, const char *table, bool implie
 		add_name(plan, schema, table, MG_KEY_UPDATE, implied);
 	if (OidIsValid(relid) && !plan->lets_write)
 		plan->stopped = lappend_oid(plan->stopped, relid);
-	add(plan, hash, plan->lets_write || only_writers ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE);
+
+	/* Allocations take a sequence's key with MG_KEY_NO_KEY_UPDATE.  Its name excludes other DDL. */
+	if (plan->lets_write && get_rel_relkind(relid) == RELKIND_SEQUENCE)
+		add(plan, hash, MG_KEY_KEY_SHARE);
+	else
+		add(plan, hash, plan->lets_write || only_writers ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE);
 	if (only_writers)
 		add(plan, mgrepl_tree_writers_key(hash, MG_KEY_UPDATE), MG_KEY_UPDATE);
 	if (is_known)
@@ -205,6 +208,21 @@ mgrepl_ddl_add_relation_keys(DdlPlan *plan, Oid relid)
 		plan->wide = true;
 	else
 		add_table_keys(plan, schema, table, is_implied(plan, relid));
+}
+
+void
+mgrepl_ddl_add_sequence_keys(DdlPlan *plan, Node *parsetree)
+{
+	ListCell   *cell;
+
+	foreach(cell, list_concat(mgrepl_ddl_changed_sequences(parsetree),
+							  mgrepl_ddl_reached_sequences(parsetree, plan->reached)))
+	{
+		Oid			sequence = lfirst_oid(cell);
+
+		if (get_rel_persistence(sequence) != RELPERSISTENCE_TEMP && !mgrepl_ddl_is_new(sequence))
+			mgrepl_ddl_add_key(plan, mgrepl_tree_key(sequence, MG_KEY_UPDATE), MG_KEY_UPDATE);
+	}
 }
 
 /* The name that it is going to have, in this schema or, if that is NULL, in its own. */

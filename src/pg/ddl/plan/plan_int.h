@@ -33,6 +33,9 @@ extern void mgrepl_ddl_add_relation_keys(DdlPlan *plan, Oid relid);
 extern void mgrepl_ddl_add_renamed_keys(DdlPlan *plan, Oid relid, const char *name, const char *schema);
 extern void mgrepl_ddl_add_new_table_keys(DdlPlan *plan, const char *schema, const char *table);
 
+/* Stops the allocations from the owned sequences that the statement changes.  Needs "reached". */
+extern void mgrepl_ddl_add_sequence_keys(DdlPlan *plan, Node *parsetree);
+
 /* Does the plan have this key, or a stronger one? */
 extern bool mgrepl_ddl_has_key(const DdlPlan *plan, mg_key key);
 
