@@ -278,7 +278,7 @@ mgrepl_ddl_names_temporary(const char *sql, bool collations_only)
 static void
 add_word(List **words, const char *name, bool follows_dot)
 {
-	MgWord	   *word = palloc(sizeof(MgWord));
+	MgWord	   *word = palloc0(sizeof(MgWord));
 
 	word->qualifier = follows_dot && *words != NIL ? ((MgWord *) llast(*words))->name : NULL;
 	strlcpy(word->name, name, pg_mbcliplen(name, (int) strlen(name), NAMEDATALEN - 1) + 1);
@@ -289,6 +289,7 @@ add_word(List **words, const char *name, bool follows_dot)
 static void
 add_words_of_string(List **words, const char *string)
 {
+	int			first = list_length(*words);
 	bool		follows_dot = false;
 	List	   *parts;
 	ListCell   *lc;
@@ -308,6 +309,8 @@ add_words_of_string(List **words, const char *string)
 		follows_dot = len == 0 && (*at == '.' || (follows_dot && strchr(" \"\\", *at) != NULL));
 		at += Max(len, 1);
 	}
+	for_each_from(lc, *words, first)
+		((MgWord *) lfirst(lc))->in_string = true;
 }
 
 bool

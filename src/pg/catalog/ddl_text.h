@@ -40,6 +40,7 @@ typedef struct MgWord
 {
 	const char *qualifier;		/* the word before its dot, or NULL */
 	char		name[NAMEDATALEN];
+	bool		in_string;		/* it is part of a string constant */
 } MgWord;
 
 /*

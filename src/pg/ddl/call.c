@@ -53,6 +53,7 @@
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/maintain.h"
 #include "pg/conflict/make_way.h"
+#include "pg/ddl/access.h"
 #include "pg/ddl/call.h"
 #include "pg/ddl/concurrent/steps.h"
 #include "pg/ddl/constants.h"
@@ -60,8 +61,8 @@
 #include "pg/ddl/events.h"
 #include "pg/ddl/plan/create_database.h"
 #include "pg/ddl/plan/databases.h"
+#include "pg/ddl/plan/owned_keys.h"
 #include "pg/ddl/plan/plan.h"
-#include "pg/ddl/plan/role_keys.h"
 #include "pg/ddl/plan/shared.h"
 #include "pg/ddl/plan/statement_type.h"
 #include "pg/ddl/queue.h"
@@ -83,6 +84,7 @@
 #include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/sequence.h"
+#include "pg/submit/reservation.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/run_as.h"
@@ -694,10 +696,12 @@ require_same_meaning(Node *parsetree, const DdlPlan *plan, const char *environme
 /*
  * Other nodes look for what the roles own at the statement's place in the order.  A session of this
  * node that makes a large object meanwhile takes no turn, but it has this lock in the weakest mode.
+ * The objects that such sessions have committed since the plan was made need their keys, too.
  */
 static void
 hold_owners(Node *parsetree, const DdlPlan *plan)
 {
+	DdlPlan		late = {0};
 	ListCell   *lc;
 
 	foreach(lc, mgrepl_ddl_former_owners(parsetree))
@@ -707,14 +711,15 @@ hold_owners(Node *parsetree, const DdlPlan *plan)
 
 		if (OidIsValid(role) && has_privs_of_role(GetUserId(), role))
 			LockSharedObject(AuthIdRelationId, role, 0, AccessExclusiveLock);
-		if (!plan->everything && mgrepl_ddl_role_owns_objects(role))
-			ereport(ERROR,
-					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-					 errmsg("could not serialize access: role \"%s\" has concurrently created an object",
-							GetUserNameFromId(role, false)),
-					 errhint("Retry the transaction."),
-					 mgrepl_errfinal()));
 	}
+	if (plan->everything)
+		return;
+	if (!mgrepl_ddl_take_owned_large_objects(&late, parsetree))
+		mgrepl_ddl_raise_changed();
+	for (uint32 i = 0; i < late.n_keys; i++)
+		mgrepl_capture_key(late.keys[i]);
+	if (late.n_keys > 0)
+		mgrepl_reservation_make(late.keys, late.n_keys, true);
 }
 
 static void

@@ -86,6 +86,12 @@ mgrepl_key_hash_large_object(Oid oid)
 	return mgrepl_key_hash_in_database(hash_bytes_extended((const unsigned char *) &oid, sizeof(oid), 0x6c61726765));
 }
 
+uint64
+mgrepl_key_hash_large_objects_of(const char *role)
+{
+	return mgrepl_hash_text(role, mgrepl_key_hash_large_object(InvalidOid));
+}
+
 /* ---- the catalogs ---- */
 
 /* Its owner; InvalidOid: it does not exist.  *own: this transaction has made it, and nobody else can see it. */
@@ -529,9 +535,13 @@ capture_object(const MgLargeObject *all, uint32 n)
 		return;
 	if (made)
 	{
+		const char *role;
+
 		mgrepl_names_hold_role();	/* its owner must be there on other nodes */
+		role = GetUserNameFromId(owner, false);
+		mgrepl_capture_key(mg_key_make(mgrepl_key_hash_large_objects_of(role), MG_KEY_KEY_SHARE));
 		begin_body(oid, KIND_MAKE);
-		mg_buf_put_text(&body, GetUserNameFromId(owner, false));
+		mg_buf_put_text(&body, role);
 		mgrepl_capture_large_object(&body);
 	}
 	if (first < end)

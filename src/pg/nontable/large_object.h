@@ -31,6 +31,9 @@ extern void mgrepl_large_object_settle(void);
 /* The key that its writers and statements about it take. */
 extern uint64 mgrepl_key_hash_large_object(Oid oid);
 
+/* Creating a large object shares this key of its owner.  DROP OWNED and REASSIGN OWNED take it. */
+extern uint64 mgrepl_key_hash_large_objects_of(const char *role);
+
 extern void mgrepl_large_object_apply(const mg_event *event);
 
 #endif							/* MGREPL_LARGE_OBJECT_H */

@@ -14,6 +14,7 @@
 #include "pg/ddl/plan/databases.h"
 #include "pg/ddl/plan/name_keys.h"
 #include "pg/ddl/plan/objects.h"
+#include "pg/ddl/plan/owned_keys.h"
 #include "pg/ddl/plan/plan.h"
 #include "pg/ddl/plan/plan_int.h"
 #include "pg/ddl/plan/replicated_database.h"
@@ -99,7 +100,8 @@ narrow(DdlPlan *plan, Node *parsetree)
 	}
 	else if (plan->wide && has_room)
 		plan->wide = !try_keys(plan, parsetree, mgrepl_ddl_take_by_name) &&
-			!try_keys(plan, parsetree, mgrepl_ddl_take_schema_objects);
+			!try_keys(plan, parsetree, mgrepl_ddl_take_schema_objects) &&
+			!try_keys(plan, parsetree, mgrepl_ddl_take_futile_grant);
 }
 
 /*
@@ -121,7 +123,10 @@ add_keys_of_definitions(DdlPlan *plan, Node *parsetree)
 	if (changes_names_of_roles(parsetree))
 		mgrepl_ddl_add_key(plan, mgrepl_key_hash_roles(), MG_KEY_UPDATE);
 	else if (plan->script || IsA(parsetree, DropdbStmt))
+	{
 		mgrepl_ddl_add_key(plan, mgrepl_key_hash_roles(), MG_KEY_KEY_SHARE);
+		mgrepl_ddl_exclude_owned(plan);
+	}
 }
 
 /* See mgrepl_key_hash_shared_objects(). */

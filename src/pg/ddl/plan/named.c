@@ -15,6 +15,7 @@
 #include "utils/lsyscache.h"
 
 #include "pg/catalog/ddl_reach.h"
+#include "pg/catalog/ddl_roles.h"
 #include "pg/catalog/ddl_text.h"
 #include "pg/ddl/plan/named.h"
 #include "pg/ddl/plan/objects.h"
@@ -261,7 +262,7 @@ mgrepl_ddl_plan_grant(DdlPlan *plan, Node *parsetree)
 	{
 		StringInfoData names;
 
-		plan->lets_write = plan->queues;
+		plan->lets_write = plan->queues || stmt->is_grant || mgrepl_ddl_lacks_grant_options(stmt);
 		initStringInfo(&names);
 		foreach(lc, stmt->objects)
 		{

@@ -2,8 +2,9 @@
  * pg/ddl/plan/role_keys.c - see role_keys.h.
  *
  * A role has a key for its catalog row, which other DDL never shares, so a new password waits for
- * none.  A second key stands for its existence, attributes and memberships.  In each database, it
- * has one for the privileges granted to it, and one for the default privileges of its new objects.
+ * none.  A second key stands for its existence, attributes and memberships, and a third for its
+ * name alone.  In each database, it has one for the privileges granted to it, and one for the
+ * default privileges of its new objects.
  *
  * Memberships are followed by the statement that changes them, not by those that rely on them,
  * because an application's role can be a member of thousands of others.
@@ -13,14 +14,11 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
-#include "catalog/dependency.h"
 #include "catalog/pg_auth_members.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_database.h"
-#include "catalog/pg_default_acl.h"
 #include "catalog/pg_proc.h"
-#include "catalog/pg_shdepend.h"
 #include "commands/dbcommands.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
@@ -30,6 +28,7 @@
 #include "utils/guc.h"
 #include "utils/syscache.h"
 
+#include "pg/catalog/ddl_roles.h"
 #include "pg/catalog/ddl_text.h"
 #include "pg/catalog/ddl_tree.h"
 #include "pg/ddl/plan/name_keys.h"
@@ -37,6 +36,7 @@
 #include "pg/ddl/plan/role_keys.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
+#include "pg/node/upgrade.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/key_hash.h"
 
@@ -70,6 +70,13 @@ static uint64
 defaults_of(const char *role)
 {
 	return mgrepl_key_hash_in_database(mgrepl_hash_text("defaults", row_of(role)));
+}
+
+/* DROP ROLE and RENAME take this key.  DDL whose constants might name the role shares it. */
+static uint64
+name_key_of(const char *role)
+{
+	return mgrepl_hash_text("name", row_of(role));
 }
 
 /* Adding a member takes this key.  A statement that has listed the role's members shares it. */
@@ -135,12 +142,32 @@ with_definers(List *roles, const char *name)
 	return roles;
 }
 
+/*
+ * A constant can have a type such as regrole[] or aclitem, whose input needs only the role's name.
+ * Returns false if the transaction has too many other roles.
+ */
+static bool
+share_name(DdlPlan *plan, const char *word)
+{
+	if (!OidIsValid(get_role_oid(word, true)))
+		return true;
+	if (!count_role(word))
+		return false;
+	mgrepl_ddl_add_key(plan, name_key_of(word), MG_KEY_KEY_SHARE);
+
+	/* Release 1.6 drops and renames a role without the key of its name. */
+	if (!mgrepl_upgrade_is_complete())
+		mgrepl_ddl_add_key(plan, privileges_of(word, ALL_DATABASES), MG_KEY_KEY_SHARE);
+	return true;
+}
+
 void
 mgrepl_ddl_share_roles(DdlPlan *plan, Node *parsetree)
 {
 	List	   *roles = list_make2_oid(GetUserId(), GetSessionUserId());
 	List	   *words = NIL;
 	bool		complete = mgrepl_ddl_words_of(plan->text, !IsA(parsetree, CommentStmt), &words);
+	bool		are_listed = mgrepl_ddl_list_roles(parsetree, &roles);
 	bool		creates = !plan->apart && mgrepl_ddl_may_create(parsetree);
 	bool		reads_rows = plan->stopped != NIL && !mgrepl_ddl_sets_flags(parsetree);
 	ListCell   *cell;
@@ -149,7 +176,10 @@ mgrepl_ddl_share_roles(DdlPlan *plan, Node *parsetree)
 	{
 		const MgWord *word = lfirst(cell);
 
-		roles = list_append_unique_oid(roles, get_role_oid(word->name, true));
+		if (!are_listed)
+			roles = list_append_unique_oid(roles, get_role_oid(word->name, true));
+		else if (word->in_string)
+			complete &= share_name(plan, word->name);
 		if (reads_rows)
 			roles = with_definers(roles, word->name);
 	}
@@ -255,8 +285,8 @@ take_privileges(DdlPlan *plan, const char *role)
 	return take_privileges_in(plan, role, ALL_DATABASES);
 }
 
-static bool
-take_roles(DdlPlan *plan, const List *roles)
+bool
+mgrepl_ddl_take_roles(DdlPlan *plan, const List *roles)
 {
 	ListCell   *cell;
 
@@ -288,7 +318,7 @@ take_new_role(DdlPlan *plan, const CreateRoleStmt *stmt)
 				taken &= take_group(plan, name_of(lfirst(group)));
 		}
 		else if (option->arg != NULL && IsA(option->arg, List))
-			taken &= take_roles(plan, (List *) option->arg);
+			taken &= mgrepl_ddl_take_roles(plan, (List *) option->arg);
 	}
 	return taken;
 }
@@ -306,7 +336,7 @@ take_altered_role(DdlPlan *plan, const AlterRoleStmt *stmt)
 
 		if (strcmp(name, "rolemembers") == 0)
 			taken &= take_group(plan, name_of(stmt->role)) &&
-				take_roles(plan, castNode(List, lfirst_node(DefElem, cell)->arg));
+				mgrepl_ddl_take_roles(plan, castNode(List, lfirst_node(DefElem, cell)->arg));
 		else if (strcmp(name, "password") != 0 && strcmp(name, "validUntil") != 0 &&
 				 strcmp(name, "canlogin") != 0 && strcmp(name, "connectionlimit") != 0)
 			taken &= take_privileges(plan, name_of(stmt->role));
@@ -328,14 +358,27 @@ take_memberships(DdlPlan *plan, const GrantRoleStmt *stmt)
 			(stmt->behavior == DROP_CASCADE && !take_privileges(plan, group)))
 			return false;
 	}
-	return take_roles(plan, stmt->grantee_roles);
+	return mgrepl_ddl_take_roles(plan, stmt->grantee_roles);
+}
+
+static bool
+take_dropped_roles(DdlPlan *plan, const DropRoleStmt *stmt)
+{
+	ListCell   *cell;
+
+	foreach(cell, stmt->roles)
+		mgrepl_ddl_add_key(plan, name_key_of(name_of(lfirst(cell))), MG_KEY_UPDATE);
+	return mgrepl_ddl_take_roles(plan, stmt->roles);
 }
 
 static bool
 take_renamed_role(DdlPlan *plan, const RenameStmt *stmt)
 {
-	return stmt->renameType == OBJECT_ROLE && take_row(plan, stmt->subname) &&
-		take_row(plan, stmt->newname) && take_privileges(plan, stmt->subname);
+	if (stmt->renameType != OBJECT_ROLE)
+		return false;
+	mgrepl_ddl_add_key(plan, name_key_of(stmt->subname), MG_KEY_UPDATE);
+	return take_row(plan, stmt->subname) && take_row(plan, stmt->newname) &&
+		take_privileges(plan, stmt->subname);
 }
 
 bool
@@ -343,11 +386,33 @@ mgrepl_ddl_take_grantees(DdlPlan *plan, const GrantStmt *stmt, uint32 database)
 {
 	ListCell   *cell;
 
-	foreach(cell, stmt->grantees)
+	foreach(cell, mgrepl_ddl_lacks_grant_options(stmt) ? NIL : stmt->grantees)
 		if (stmt->behavior == DROP_CASCADE ||
 			!take_privileges_in(plan, name_of(lfirst(cell)), database))
 			return false;
 	return true;
+}
+
+/*
+ * Statements that do change such an object are wide, or take its name.  The further key orders two
+ * statements without effect, because both rewrite the object's row.
+ */
+bool
+mgrepl_ddl_take_futile_grant(DdlPlan *plan, Node *parsetree)
+{
+	ListCell   *cell;
+
+	if (!IsA(parsetree, GrantStmt) || !mgrepl_ddl_lacks_grant_options((GrantStmt *) parsetree))
+		return false;
+	foreach(cell, mgrepl_ddl_granted_objects((GrantStmt *) parsetree))
+	{
+		const char *identity = getObjectIdentity(lfirst(cell), false);
+
+		(void) mgrepl_ddl_take_object(plan, lfirst(cell));
+		mgrepl_ddl_add_key(plan, mgrepl_hash_text(identity, mgrepl_key_hash_definitions()),
+						   MG_KEY_UPDATE);
+	}
+	return plan->n_keys <= DDL_KEYS_MAX;
 }
 
 void
@@ -370,9 +435,8 @@ number_of(const char *database)
 	return mgrepl_database_number_of(get_database_oid(database, true));
 }
 
-/* Takes the database's catalog row.  "with_ddl" also excludes the DDL in that database. */
-static bool
-take_database(DdlPlan *plan, const char *name, bool with_ddl)
+bool
+mgrepl_ddl_take_database(DdlPlan *plan, const char *name, bool with_ddl)
 {
 	Oid			database = name != NULL ? get_database_oid(name, true) : InvalidOid;
 	uint32		number = mgrepl_database_number_of(database);
@@ -405,20 +469,20 @@ take_granted_databases(DdlPlan *plan, const GrantStmt *stmt)
 		bool		with_ddl = !stmt->is_grant &&
 			!mgrepl_ddl_take_grantees(plan, stmt, number_of(name));
 
-		if (!take_database(plan, name, with_ddl))
+		if (!mgrepl_ddl_take_database(plan, name, with_ddl))
 			return false;
 	}
 	return true;
 }
 
 /* The former owner leaves pg_database_owner, on which even its TRUNCATE can rely. */
-static bool
-take_database_with_owner(DdlPlan *plan, const char *name)
+bool
+mgrepl_ddl_take_database_with_owner(DdlPlan *plan, const char *name)
 {
 	Oid			owner = owner_in(DATABASEOID, Anum_pg_database_datdba,
 								 get_database_oid(name, true));
 
-	return take_database(plan, name, true) && OidIsValid(owner) &&
+	return mgrepl_ddl_take_database(plan, name, true) && OidIsValid(owner) &&
 		take_privileges_in(plan, GetUserNameFromId(owner, false), number_of(name));
 }
 
@@ -430,7 +494,7 @@ take_altered_database(DdlPlan *plan, const AlterDatabaseStmt *stmt)
 
 	foreach(cell, stmt->options)
 		with_ddl |= strcmp(lfirst_node(DefElem, cell)->defname, "allow_connections") == 0;
-	return take_database(plan, stmt->dbname, with_ddl);
+	return mgrepl_ddl_take_database(plan, stmt->dbname, with_ddl);
 }
 
 /* A statement carries its settings, except the path in which appliers search for libraries. */
@@ -439,8 +503,8 @@ take_database_setting(DdlPlan *plan, const AlterDatabaseSetStmt *stmt)
 {
 	const char *setting = stmt->setstmt->name;
 
-	return take_database(plan, stmt->dbname,
-						 setting == NULL || pg_strcasecmp(setting, "dynamic_library_path") == 0);
+	return mgrepl_ddl_take_database(plan, stmt->dbname, setting == NULL ||
+									pg_strcasecmp(setting, "dynamic_library_path") == 0);
 }
 
 static bool
@@ -448,7 +512,8 @@ take_commented(DdlPlan *plan, const CommentStmt *stmt)
 {
 	if (stmt->objtype == OBJECT_ROLE)
 		return take_row(plan, strVal(stmt->object));
-	return stmt->objtype == OBJECT_DATABASE && take_database(plan, strVal(stmt->object), false);
+	return stmt->objtype == OBJECT_DATABASE &&
+		mgrepl_ddl_take_database(plan, strVal(stmt->object), false);
 }
 
 bool
@@ -467,7 +532,7 @@ mgrepl_ddl_take_shared_objects(DdlPlan *plan, Node *parsetree)
 		case T_GrantRoleStmt:
 			return take_memberships(plan, (GrantRoleStmt *) parsetree);
 		case T_DropRoleStmt:
-			return take_roles(plan, ((DropRoleStmt *) parsetree)->roles);
+			return take_dropped_roles(plan, (DropRoleStmt *) parsetree);
 		case T_RenameStmt:
 			return take_renamed_role(plan, (RenameStmt *) parsetree);
 		case T_CommentStmt:
@@ -480,118 +545,9 @@ mgrepl_ddl_take_shared_objects(DdlPlan *plan, Node *parsetree)
 			return take_database_setting(plan, (AlterDatabaseSetStmt *) parsetree);
 		case T_AlterOwnerStmt:
 			return ((AlterOwnerStmt *) parsetree)->objectType == OBJECT_DATABASE &&
-				take_database_with_owner(plan, strVal(((AlterOwnerStmt *) parsetree)->object));
+				mgrepl_ddl_take_database_with_owner(plan,
+													strVal(((AlterOwnerStmt *) parsetree)->object));
 		default:
 			return false;
 	}
-}
-
-/* ---- DROP OWNED and REASSIGN OWNED ---- */
-
-List *
-mgrepl_ddl_former_owners(Node *parsetree)
-{
-	if (IsA(parsetree, DropOwnedStmt))
-		return ((DropOwnedStmt *) parsetree)->roles;
-	return IsA(parsetree, ReassignOwnedStmt) ? ((ReassignOwnedStmt *) parsetree)->roles : NIL;
-}
-
-typedef bool (*DependentCheck) (DdlPlan *plan, Form_pg_shdepend dependent);
-
-/* Does the check pass for each object of the database that depends on the role? */
-static bool
-check_dependents(DdlPlan *plan, Oid role, Oid database, DependentCheck check)
-{
-	Relation	catalog = table_open(SharedDependRelationId, AccessShareLock);
-	ScanKeyData keys[2];
-	SysScanDesc scan;
-	HeapTuple	row;
-	bool		passes = true;
-
-	ScanKeyInit(&keys[0], Anum_pg_shdepend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(AuthIdRelationId));
-	ScanKeyInit(&keys[1], Anum_pg_shdepend_refobjid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(role));
-	scan = systable_beginscan(catalog, SharedDependReferenceIndexId, true, NULL, 2, keys);
-	while (passes && HeapTupleIsValid(row = systable_getnext(scan)))
-		if (((Form_pg_shdepend) GETSTRUCT(row))->dbid == database)
-			passes = check(plan, (Form_pg_shdepend) GETSTRUCT(row));
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	return passes;
-}
-
-static bool
-is_not_owned(DdlPlan *plan, Form_pg_shdepend dependent)
-{
-	return dependent->deptype != SHARED_DEPENDENCY_OWNER;
-}
-
-bool
-mgrepl_ddl_role_owns_objects(Oid role)
-{
-	return !check_dependents(NULL, role, MyDatabaseId, is_not_owned);
-}
-
-/* Has the role granted its privilege to others, which would lose it too? */
-static bool
-is_passed_on(Form_pg_shdepend dependent)
-{
-	int			cache = get_object_catcache_oid(dependent->classid);
-	HeapTuple	row = SearchSysCacheCopy1(cache, ObjectIdGetDatum(dependent->objid));
-	bool		isnull = true;
-	Datum		stored = (Datum) 0;
-	Acl		   *acl;
-
-	if (HeapTupleIsValid(row))
-		stored = SysCacheGetAttr(cache, row, get_object_attnum_acl(dependent->classid), &isnull);
-	acl = isnull ? NULL : DatumGetAclP(stored);
-	for (int i = 0; acl != NULL && i < ACL_NUM(acl); i++)
-		if (ACL_DAT(acl)[i].ai_grantor == dependent->refobjid)
-			return true;
-	return false;
-}
-
-static bool
-take_revoked(DdlPlan *plan, Form_pg_shdepend dependent)
-{
-	ObjectAddress object = {dependent->classid, dependent->objid, 0};
-
-	if (dependent->deptype != SHARED_DEPENDENCY_ACL)
-		return false;
-	if (object.classId == DatabaseRelationId)
-		return take_database(plan, get_database_name(object.objectId), is_passed_on(dependent));
-	if (object.classId == DefaultAclRelationId)
-	{
-		plan->wide = true;
-		return true;
-	}
-	return mgrepl_ddl_take_object(plan, &object) && !is_passed_on(dependent);
-}
-
-static bool
-take_owned_in(DdlPlan *plan, Node *parsetree, Oid database)
-{
-	ListCell   *cell;
-
-	foreach(cell, mgrepl_ddl_former_owners(parsetree))
-		if (!check_dependents(plan, get_role_oid(name_of(lfirst(cell)), true), database,
-							  IsA(parsetree, DropOwnedStmt) ? take_revoked : is_not_owned))
-			return false;
-	return true;
-}
-
-bool
-mgrepl_ddl_take_owned_here(DdlPlan *plan, Node *parsetree)
-{
-	/* A transaction that creates a large object shares only this key for its owner. */
-	mgrepl_ddl_add_key(plan, mgrepl_key_hash_roles(), MG_KEY_UPDATE);
-	return take_owned_in(plan, parsetree, MyDatabaseId);
-}
-
-bool
-mgrepl_ddl_take_owned_elsewhere(DdlPlan *plan, Node *parsetree)
-{
-	return plan->queues && take_roles(plan, mgrepl_ddl_former_owners(parsetree)) &&
-		take_owned_in(plan, parsetree, InvalidOid);
 }

@@ -2,7 +2,7 @@
  * pg/ddl/plan/role_keys.h - keys for single roles and databases.
  *
  * An applier checks a statement's privileges again, so they must not change before it commits.
- * Every statement therefore shares the key of each role that it runs as or mentions.  A statement
+ * Every statement therefore shares the key of each role that it runs as or names.  A statement
  * that changes a role's privileges takes the keys of that role and of all its members.
  *
  * A function that returns false has found no narrow keys.  The statement must then stay wide.
@@ -26,14 +26,16 @@ extern bool mgrepl_ddl_take_grantees(DdlPlan *plan, const GrantStmt *stmt, uint3
 /* Takes the default privileges that these roles (RoleSpec; NIL: the current user) give. */
 extern void mgrepl_ddl_take_role_defaults(DdlPlan *plan, const List *roles);
 
-/* The roles (RoleSpec) of DROP OWNED or REASSIGN OWNED; NIL for any other statement */
-extern List *mgrepl_ddl_former_owners(Node *parsetree);
+/* Adds the keys of a GRANT or REVOKE for which the user has no grant option. */
+extern bool mgrepl_ddl_take_futile_grant(DdlPlan *plan, Node *parsetree);
 
-/* Adds the keys of these two statements within the current database, or those outside it. */
-extern bool mgrepl_ddl_take_owned_here(DdlPlan *plan, Node *parsetree);
-extern bool mgrepl_ddl_take_owned_elsewhere(DdlPlan *plan, Node *parsetree);
+/* Takes the rows and the privileges of these roles (RoleSpec). */
+extern bool mgrepl_ddl_take_roles(DdlPlan *plan, const List *roles);
 
-/* Does the role own an object in the current database? */
-extern bool mgrepl_ddl_role_owns_objects(Oid role);
+/* Takes a database's catalog row.  "with_ddl" also excludes the DDL in that database. */
+extern bool mgrepl_ddl_take_database(DdlPlan *plan, const char *name, bool with_ddl);
+
+/* Adds the keys for a change of a database's owner. */
+extern bool mgrepl_ddl_take_database_with_owner(DdlPlan *plan, const char *name);
 
 #endif							/* MGREPL_DDL_PLAN_ROLE_KEYS_H */
