@@ -28,10 +28,10 @@ INSERT INTO stock VALUES (1, 0);
 GRANT SELECT ON stock TO guest, leaver;
 GRANT SELECT (id) ON delegated TO guest WITH GRANT OPTION;
 SET ROLE leaver;
-CREATE TYPE theirs.kind AS ENUM ('a');
-CREATE TABLE theirs.item (id serial PRIMARY KEY, k theirs.kind);
+CREATE TYPE theirs.item_kind AS ENUM ('a');
+CREATE TABLE theirs.item (id serial PRIMARY KEY, k theirs.item_kind);
 CREATE VIEW theirs.items AS TABLE theirs.item;
-CREATE FUNCTION theirs.one(int, OUT n int) RETURN 1;
+CREATE FUNCTION theirs.item_count(int, OUT n int) RETURN 1;
 SELECT lo_create(4711);
 SQL
 my ($watcher, $holder, $other) = map { $c->session($_) } 1, 1, 2;
@@ -101,7 +101,7 @@ passes('SET LOCAL ROLE guest; SELECT lo_create(0); REASSIGN OWNED BY guest TO gu
 for my $held ('REASSIGN OWNED BY leaver TO heir', 'DROP OWNED BY leaver')
 {
 	passes($held, $write, 'SET ROLE team; SELECT lo_create(0)', 'CREATE ROLE brief; DROP ROLE brief',
-		'CREATE SCHEMA apart CREATE TABLE fresh (); DROP SCHEMA apart CASCADE');
+		'CREATE SCHEMA apart; CREATE TABLE apart.fresh (); DROP SCHEMA apart CASCADE');
 	waits(
 		$held,
 		'INSERT INTO theirs.item DEFAULT VALUES',
@@ -110,8 +110,8 @@ for my $held ('REASSIGN OWNED BY leaver TO heir', 'DROP OWNED BY leaver')
 		'SET ROLE leaver; SELECT lo_create(0)',
 		'SET ROLE leaver; CREATE TABLE fresh ()',
 		'ALTER TABLE delegated OWNER TO leaver',
-		'CREATE TABLE fresh (k theirs.kind)',
-		'CREATE VIEW fresh AS SELECT theirs.one(1)',
+		'CREATE TABLE fresh (k theirs.item_kind)',
+		'CREATE VIEW fresh AS SELECT theirs.item_count(1)',
 		'CREATE VIEW fresh AS TABLE theirs.items',
 		'CREATE TABLE theirs.fresh ()',
 		'DROP ROLE leaver');

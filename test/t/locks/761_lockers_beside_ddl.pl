@@ -24,10 +24,10 @@ CREATE TABLE leaf PARTITION OF tree DEFAULT;
 CREATE SEQUENCE of_leaf OWNED BY leaf.id;
 CREATE TABLE maker (id int PRIMARY KEY);
 CREATE TABLE product (id int PRIMARY KEY, price int, maker int REFERENCES maker);
-CREATE TABLE keyless (id int NOT NULL, price int);
+CREATE TABLE offer (id int NOT NULL UNIQUE, price int NOT NULL);
 CREATE TABLE booking (id int);
 INSERT INTO product VALUES (1, 0);
-INSERT INTO keyless VALUES (1, 0);
+INSERT INTO offer VALUES (1, 0);
 SQL
 my ($watcher, $migration, $client) = map { $c->session($_) } 1, 1, 2;
 must($_, 'SET search_path = shop, public') for $migration, $client;
@@ -104,7 +104,7 @@ for (
 	[ product => 'CREATE UNIQUE INDEX ON product (price)' ],
 	[ product => $trigger ],
 	[ product => 'ALTER TABLE maker ADD name text' ],
-	[ keyless => 'CREATE INDEX ON keyless (price)' ])
+	[ offer   => 'CREATE INDEX ON offer (price)' ])
 {
 	my ($table, $ddl) = @$_;
 	my $name = $ddl =~ s/\n.*//sr;
@@ -114,7 +114,7 @@ for (
 	{
 		my $r = $client->run(qq{BEGIN; SET LOCAL mgrepl.mode = $mode; SET LOCAL lock_timeout = $patience;
 			SELECT FROM $table FOR UPDATE; INSERT INTO booking VALUES (1); COMMIT});
-		ok($r->{ok}, "a $mode locker commits beside $name") or diag($r->{err});
+		ok($r->{ok}, "in $mode mode, a locker commits beside $name") or diag($r->{err});
 	}
 	$c->settle;
 	ok($migration->run("UPDATE $table SET price = price + 1; COMMIT")->{ok}, 'and so does the migration');
@@ -123,7 +123,7 @@ for (
 # A unique index can change the name of the locked row, and a change needs a writer's keys.
 must($client, 'SET mgrepl.mode = optimistic');
 for (
-	[ 'SELECT FROM keyless FOR SHARE', 'CREATE UNIQUE INDEX ON keyless (id)' ],
+	[ 'SELECT FROM offer FOR SHARE', 'CREATE UNIQUE INDEX ON offer (price)' ],
 	[ 'SELECT FROM product FOR SHARE; UPDATE product SET price = 7', 'CREATE INDEX ON product (maker)' ])
 {
 	my ($sql, $ddl) = @$_;
