@@ -127,7 +127,9 @@ mgrepl_ddl_list_roles(Node *stmt, List **roles)
 List *
 mgrepl_ddl_granted_objects(const GrantStmt *stmt)
 {
-	DropStmt	lookup = {.type = T_DropStmt, .removeType = stmt->objtype, .objects = stmt->objects};
+	DropStmt	lookup = {
+		.type = T_DropStmt, .removeType = stmt->objtype, .objects = stmt->objects
+	};
 	List	   *objects = NIL;
 	ListCell   *cell;
 

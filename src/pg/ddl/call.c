@@ -53,7 +53,6 @@
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/maintain.h"
 #include "pg/conflict/make_way.h"
-#include "pg/ddl/access.h"
 #include "pg/ddl/call.h"
 #include "pg/ddl/concurrent/steps.h"
 #include "pg/ddl/constants.h"
@@ -715,7 +714,11 @@ hold_owners(Node *parsetree, const DdlPlan *plan)
 	if (plan->everything)
 		return;
 	if (!mgrepl_ddl_take_owned_large_objects(&late, parsetree))
-		mgrepl_ddl_raise_changed();
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not serialize access: a role has concurrently created large objects"),
+				 errhint("Retry the transaction."),
+				 mgrepl_errfinal()));
 	for (uint32 i = 0; i < late.n_keys; i++)
 		mgrepl_capture_key(late.keys[i]);
 	if (late.n_keys > 0)

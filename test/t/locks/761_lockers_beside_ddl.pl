@@ -12,7 +12,8 @@ my $c = MgCluster->new(
 	nodes => 2,
 	mode  => 'transparent',
 	calm  => 1,
-	conf  => "mgrepl.retry_autocommit = 0\nmgrepl.ordered_sequences = '*'\n",
+	conf  => "mgrepl.retry_autocommit = 0\nmgrepl.ordered_sequences = '*'\n"
+	  . "max_prepared_transactions = 1\n",
 	setup => <<'SQL');
 CREATE ROLE clerk;
 CREATE SCHEMA shop;
@@ -96,6 +97,16 @@ for my $call (q{nextval('orders_id_seq')}, q{setval('orders_id_seq', 500)})
 	ok($client->finish->{ok}, "and $call continues");
 	must($client, 'COMMIT');
 }
+
+# ---- so is a wait of COMMIT PREPARED for DDL that has reserved a further database ----
+$c->sql(1, 'CREATE DATABASE further');
+my ($updater, $finisher) = map { $c->in('further')->session($_) } 1, 2;
+must($updater,  'CREATE TABLE t (id int PRIMARY KEY)');
+must($finisher, q{BEGIN; INSERT INTO t VALUES (1); PREPARE TRANSACTION 'waits'});
+must($updater,  'BEGIN; SET LOCAL client_min_messages = error; ALTER EXTENSION plpgsql UPDATE');
+ok(start_waiting($watcher, $finisher, q{COMMIT PREPARED 'waits'}), 'COMMIT PREPARED waits in mgrepl.locks');
+must($updater, 'ROLLBACK');
+ok($finisher->finish->{ok}, 'and then commits');
 
 # ---- a transaction that only locks rows ----
 my $trigger = 'CREATE TRIGGER same BEFORE UPDATE ON product

@@ -262,6 +262,7 @@ take_local_dependent(DdlPlan *plan, Node *stmt, Form_pg_shdepend dependent)
 {
 	ObjectAddress object = {dependent->classid, dependent->objid, 0};
 	bool		drops = IsA(stmt, DropOwnedStmt);
+	bool		is_owned = dependent->deptype == SHARED_DEPENDENCY_OWNER;
 
 	if (isAnyTempNamespace(mgrepl_ddl_schema_of(&object)))
 		return true;
@@ -273,11 +274,9 @@ take_local_dependent(DdlPlan *plan, Node *stmt, Form_pg_shdepend dependent)
 		plan->wide |= !mgrepl_ddl_take_object(plan, &object) || is_passed_on(dependent);
 	else if (dependent->deptype == SHARED_DEPENDENCY_POLICY)
 		take_relation(plan, stmt, mgrepl_ddl_relation_of(&object), false);
-	else if (dependent->deptype != SHARED_DEPENDENCY_OWNER)
-		plan->wide = true;
-	else if (object.classId == RelationRelationId)
+	else if (is_owned && object.classId == RelationRelationId)
 		take_relation(plan, stmt, object.objectId, drops);
-	else if (!plan->wide && !take_other_object(plan, stmt, &object))
+	else if (!is_owned || (!plan->wide && !take_other_object(plan, stmt, &object)))
 		plan->wide = true;
 
 	/* Even without CASCADE, an extension is dropped with members that other roles own. */
