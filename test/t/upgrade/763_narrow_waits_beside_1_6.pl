@@ -26,7 +26,10 @@ my %session = ('1.6' => $c->session(1), '1.7' => $c->session(2));
 
 for (
 	[ 'TRUNCATE orders RESTART IDENTITY', q{SET mgrepl.mode = optimistic; SELECT nextval('orders_id_seq')} ],
-	[ 'CREATE INDEX ON product (price)', 'SELECT FROM product FOR UPDATE; INSERT INTO booking VALUES (1)' ],
+	[
+		'CREATE INDEX ON product (price)',
+		'BEGIN; SELECT FROM product FOR UPDATE; INSERT INTO booking VALUES (1); COMMIT'
+	],
 	[ 'REASSIGN OWNED BY leaver TO heir', 'SET ROLE leaver; SELECT lo_create(0)' ],
 	[ 'REASSIGN OWNED BY leaver TO heir', 'SET mgrepl.mode = optimistic; INSERT INTO booking VALUES (1)' ],
 	[ q{CREATE TABLE fresh (r regrole[] DEFAULT '{unused}')}, 'DROP ROLE unused' ])
@@ -45,6 +48,7 @@ for (
 		is(outcome($session{$waiter}->run($sql)), '55P03',
 			"in $waiter, $sql waits for $held in $holder");
 		must($session{$holder}, 'ROLLBACK');
+		must($session{$waiter}, 'RESET ROLE; RESET mgrepl.mode');
 	}
 }
 
