@@ -139,6 +139,30 @@ a_release_before_1_6_is_refused(void **state)
 	assert_int_equal(w->h[2].snapshots, 0);
 }
 
+static void
+the_upgrade_waits_for_each_member_and_the_floor(void **state)
+{
+	world	   *w = *state;
+	mg_node    *node = w->h[0].node;
+	mg_seqno	last_of_1_6;
+
+	w->h[2].flipped_flags = MG_FRAME_BEFORE_1_7;
+	run_for(w, 3 * SECOND_US, 10);
+	assert_true(mg_node_hears_1_6(node));
+	assert_false(mg_node_is_past_1_6(node));
+
+	run_for(w, SECOND_US, 0);
+	last_of_1_6 = mg_node_delivered(node);
+	w->h[2].flipped_flags = 0;
+	run_for(w, 3 * SECOND_US, 0);
+	assert_false(mg_node_hears_1_6(node));
+	assert_false(mg_node_is_past_1_6(node));
+
+	run_for(w, 3 * SECOND_US, 10);
+	assert_true(mg_node_is_past_1_6(node));
+	assert_true(mg_cert_floor(node->cert) > last_of_1_6);
+}
+
 /* The evicted node does not hear of its eviction, and its writesets are still on their way. */
 static void
 an_eviction_damages_no_frame(void **state)
@@ -166,6 +190,8 @@ main(void)
 		cmocka_unit_test_setup_teardown(a_wrong_key_shortens_the_wait, begin, end),
 		cmocka_unit_test_setup_teardown(a_message_for_another_node_is_ignored, begin, end),
 		cmocka_unit_test_setup_teardown(a_release_before_1_6_is_refused, begin, end),
+		cmocka_unit_test_setup_teardown(the_upgrade_waits_for_each_member_and_the_floor, begin,
+										end),
 		cmocka_unit_test_setup_teardown(an_eviction_damages_no_frame, begin, end),
 	};
 
