@@ -221,6 +221,29 @@ set_scan_keys(MgOpenTable *t, MgOpenIndex *index, const Datum *values, const boo
 }
 
 /*
+ * Returns false if a lossy index has found a row that does not collide.  Such a row can have
+ * another key than the new one.  Only immutable operators on plain columns are checked.
+ */
+static bool
+may_collide(const MgOpenIndex *index, TupleTableSlot *row, const Datum *values)
+{
+	const IndexInfo *info = index->info;
+
+	for (int i = 0; info->ii_ExclusionProcs != NULL && i < info->ii_NumIndexKeyAttrs; i++)
+	{
+		bool		isnull;
+		Datum		value;
+
+		if (info->ii_IndexAttrNumbers[i] == 0 || func_volatile(info->ii_ExclusionProcs[i]) != PROVOLATILE_IMMUTABLE)
+			continue;
+		value = slot_getattr(row, info->ii_IndexAttrNumbers[i], &isnull);
+		if (isnull || !DatumGetBool(OidFunctionCall2Coll(info->ii_ExclusionProcs[i], index->rel->rd_indcollation[i], value, values[i])))
+			return false;
+	}
+	return true;
+}
+
+/*
  * Rolls back the local transactions that have rows under these values (all are
  * asked before one is waited for), until only rows of certified transactions
  * and our own are left.
@@ -242,7 +265,6 @@ clear_holders(MgOpenTable *t, MgOpenIndex *index, const ItemPointerData *tid,
 		SnapshotData dirty;
 		IndexScanDesc scan;
 
-		/* What a lossy index gives beside is in the way of the constraint as a whole: no harm is done. */
 		InitDirtySnapshot(dirty);
 		wait_for = InvalidTransactionId;
 		scan = MgIndexBeginScan(t->rel, index->rel, &dirty, n_keys);
@@ -253,6 +275,8 @@ clear_holders(MgOpenTable *t, MgOpenIndex *index, const ItemPointerData *tid,
 
 			CHECK_FOR_INTERRUPTS();
 			if (!TransactionIdIsValid(xid) || ItemPointerEquals(&own, &t->lock_slot->tts_tid) || mgrepl_prepared_is(xid))
+				continue;
+			if (scan->xs_recheck && !may_collide(index, t->lock_slot, values))
 				continue;
 			mgrepl_conflict_describe_row(&mgrepl_conflict_obstacle, t->rel, t->lock_slot->tts_tid, RelationGetRelid(index->rel));
 			(void) mgrepl_bfabort_xid(xid, seqno);

@@ -15,6 +15,10 @@
  * in it.  Otherwise the constraint is one key as a whole (`whole`), or, if
  * only that foreign key is to blame, gets one beside its row keys (`whole_too`).
  *
+ * An exclusion constraint, or a key WITHOUT OVERLAPS, is hashed by the columns that it compares
+ * with such an equality, because two rows can conflict only if these are equal.  Its other columns
+ * count only if they are NULL, in which case the row conflicts with none.
+ *
  * Same hash on every node: OIDs differ between nodes, and an enum's hash
  * function hashes its label's OID, reg* types are OIDs.  So a scalar enum is
  * hashed by its label, and what else contains such a type counts as unhashable.
@@ -33,6 +37,7 @@
 #include "access/sysattr.h"
 #include "access/table.h"
 #include "access/transam.h"
+#include "catalog/dependency.h"
 #include "catalog/index.h"
 #include "catalog/partition.h"
 #include "catalog/pg_am.h"
@@ -49,6 +54,7 @@
 #include "nodes/nodeFuncs.h"
 #include "optimizer/optimizer.h"
 #include "rewrite/rewriteHandler.h"
+#include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/datum.h"
 #include "utils/fmgroids.h"
@@ -66,6 +72,7 @@
 #include "pg/capture/relation.h"
 #include "pg/catalog/fingerprint.h"
 #include "pg/node/counters.h"
+#include "pg/node/upgrade.h"
 #include "pg/nontable/sequence.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/capture_event.h"
@@ -84,6 +91,7 @@ typedef enum MgHashForm
 	MG_HASH_TYPE,				/* the type's extended hash function */
 	MG_HASH_TRIMMED,			/* the same, of char(n) without its padding */
 	MG_HASH_LABEL,				/* an enum: its label */
+	MG_HASH_OMITTED,			/* an exclusion constraint compares it by no known equality */
 	MG_HASH_BYTES				/* only to tell rows apart: the bytes */
 } MgHashForm;
 
@@ -101,6 +109,8 @@ typedef struct MgIndexKey
 	uint64		seed;			/* stands for table and index name */
 	bool		primary;
 	bool		exclusion;
+	bool		overlaps;		/* exclusion or WITHOUT OVERLAPS: several rows can have one key */
+	bool		valid;
 	bool		whole;			/* one key for all rows */
 	bool		whole_too;		/* and beside row keys that one, for a foreign key of another type */
 	bool		plain;			/* unique, neither expressions nor predicate */
@@ -124,6 +134,7 @@ typedef struct MgForeignKey
 {
 	uint64		seed;			/* of the referenced index */
 	uint64		table;			/* in which each statement locks that key; or 0 */
+	bool		overlaps;		/* it has a PERIOD */
 	bool		whole;
 	int			n_columns;
 	MgKeyColumn *columns;		/* in the order of the referenced index */
@@ -153,6 +164,23 @@ static inline uint64
 whole_hash(uint64 seed)
 {
 	return mg_mix64(seed ^ NULL_HASH);
+}
+
+/* Returns true if equal keys under this index mean equal values of plain columns. */
+static inline bool
+has_unique_keys(const MgIndexKey *key)
+{
+	return key->plain && !key->whole && !key->overlaps;
+}
+
+/*
+ * Returns true if a row of an exclusion constraint also needs the key of the whole constraint.
+ * Release 1.6 knows no other, and neither does a foreign key that cannot be hashed.
+ */
+static inline bool
+needs_whole_key(const MgIndexKey *key)
+{
+	return key->overlaps && !key->whole && (key->whole_too || !mgrepl_upgrade_is_complete());
 }
 
 /* The table's key hash; notes that renaming it or its schema matters. */
@@ -297,6 +325,8 @@ value_hash(const MgKeyColumn *column, Datum value)
 {
 	if (column->form == MG_HASH_LABEL)
 		return enum_label_hash(DatumGetObjectId(value));
+	if (column->form == MG_HASH_OMITTED)
+		return 0;
 	if (column->form == MG_HASH_BYTES)
 		return datum_image_hash(value, column->type->typbyval, column->type->typlen);
 
@@ -365,7 +395,47 @@ index_access_method(Oid indexoid)
 	return method;
 }
 
-/* Reads only the system caches: a referenced table's index need not be locked. */
+/* The index's own attribute has the type that it stores, which differs for GiST and hash. */
+static Oid
+expression_type(const MgEvaluated *e, int place)
+{
+	for (int i = 0; e != NULL && i < e->n_expressions; i++)
+		if (e->places[i] == place)
+			return e->types[i];
+	elog(ERROR, "column %d of an index has no expression", place + 1);
+	pg_unreachable();
+}
+
+/* Describes the columns of an exclusion constraint.  Returns false if none can be hashed. */
+static bool
+describe_exclusion(MgIndexKey *key, Form_pg_index index, const oidvector *collations)
+{
+	Oid			constraint = get_index_constraint(key->indexoid);
+	HeapTuple	tuple = SearchSysCache1(CONSTROID, ObjectIdGetDatum(constraint));
+	ArrayType  *operators;
+	bool		isnull;
+	bool		is_hashed = false;
+
+	if (!HeapTupleIsValid(tuple))
+		elog(ERROR, "cache lookup failed for the constraint of index %u", key->indexoid);
+	operators = DatumGetArrayTypeP(SysCacheGetAttr(CONSTROID, tuple, Anum_pg_constraint_conexclop, &isnull));
+	for (int i = 0; i < key->n_columns; i++)
+	{
+		AttrNumber	attnum = index->indkey.values[i];
+		Oid			typid = attnum != 0 ? get_atttype(index->indrelid, attnum) : expression_type(key->evaluated, i);
+		MgKeyColumn *column = &key->columns[i];
+
+		*column = describe_column(attnum, typid, collations->values[i]);
+		if (column->form != MG_HASH_NONE && column->type->eq_opr == ((Oid *) ARR_DATA_PTR(operators))[i])
+			is_hashed = true;
+		else
+			column->form = MG_HASH_OMITTED;
+	}
+	ReleaseSysCache(tuple);
+	return is_hashed;
+}
+
+/* Reads only the catalogs: a referenced table's index need not be locked. */
 static bool
 describe_index(MgRelInfo *info, Oid indexoid, MgIndexKey *key)
 {
@@ -392,16 +462,20 @@ describe_index(MgRelInfo *info, Oid indexoid, MgIndexKey *key)
 		if (info->evaluated[i].indexoid == indexoid)
 			key->evaluated = &info->evaluated[i];
 	key->exclusion = index->indisexclusion && !index->indisunique;
+	key->overlaps = index->indisexclusion;
+	key->valid = index->indisvalid;
 	key->primary = index->indisprimary;
 	index_uses(key, index, tuple);
 
 	classes = (oidvector *) DatumGetPointer(SysCacheGetAttr(INDEXRELID, tuple, Anum_pg_index_indclass, &isnull));
 	collations = (oidvector *) DatumGetPointer(SysCacheGetAttr(INDEXRELID, tuple, Anum_pg_index_indcollation, &isnull));
-	key->whole = index->indisexclusion || index_access_method(indexoid) != BTREE_AM_OID ||
+	key->whole = (!key->overlaps && index_access_method(indexoid) != BTREE_AM_OID) ||
 		(key->evaluated != NULL && key->evaluated->is_own);
 	key->n_columns = index->indnkeyatts;
 	key->columns = palloc(key->n_columns * sizeof(MgKeyColumn));
-	for (int i = 0; i < key->n_columns && !key->whole; i++)
+	if (key->overlaps && !key->whole)
+		key->whole = !describe_exclusion(key, index, collations);
+	for (int i = 0; i < key->n_columns && !key->whole && !key->overlaps; i++)
 	{
 		AttrNumber	attnum = index->indkey.values[i];
 		Oid			opclass = classes->values[i];
@@ -460,6 +534,11 @@ foreign_columns(HeapTuple constraint, const MgIndexKey *referenced, MgKeyColumn 
 			j++;
 		if (j == n)
 			return false;
+		if (target->form == MG_HASH_OMITTED)
+		{
+			columns[i] = (MgKeyColumn) {conkey[j], MG_HASH_OMITTED, InvalidOid, NULL};
+			continue;
+		}
 		if (OidIsValid(mgrepl_foreign_key_collation(con->confrelid, confkey[j], target->collation)))
 			return false;
 		typid = get_atttype(con->conrelid, conkey[j]);
@@ -528,6 +607,7 @@ build_foreign_key(MgRelInfo *info, MgRelKeys *keys, HeapTuple constraint, const 
 
 	DeconstructFkConstraintRow(constraint, &n, conkey, confkey, equal, NULL, NULL, NULL, NULL);
 	key->seed = referenced.seed;
+	key->overlaps = referenced.overlaps;
 	key->n_columns = n;
 	key->columns = palloc(n * sizeof(MgKeyColumn));
 	if (!foreign_columns(constraint, &referenced, key->columns))
@@ -536,7 +616,7 @@ build_foreign_key(MgRelInfo *info, MgRelKeys *keys, HeapTuple constraint, const 
 		for (int i = 0; i < n; i++)
 			key->columns[i] = (MgKeyColumn) {conkey[i], MG_HASH_NONE, InvalidOid, NULL};
 	}
-	else if (referenced.primary && !check->tgdeferrable && check->tgenabled == TRIGGER_FIRES_ON_ORIGIN &&
+	else if (referenced.primary && !referenced.overlaps && !check->tgdeferrable && check->tgenabled == TRIGGER_FIRES_ON_ORIGIN &&
 			 get_rel_relkind(con->confrelid) == RELKIND_RELATION)
 		key->table = mg_key_get_hash(table_hash(info, con->confrelid));
 	keys->n_foreign++;
@@ -756,7 +836,7 @@ add_index_keys(MgIndexKey *key, TupleTableSlot *slot, uint64 row, mg_key_strengt
 {
 	uint64		hash;
 
-	if (key->whole_too && strength == MG_KEY_UPDATE)
+	if ((key->whole_too && strength == MG_KEY_UPDATE) || needs_whole_key(key))
 		add_key(whole_hash(key->seed), strength);
 	if (mgrepl_known_key_get(key->indexoid, key->seed, slot->tts_tid, &hash) || index_hash(key, slot, row, &hash))
 		add_key(hash, strength);
@@ -796,7 +876,11 @@ add_foreign_key(const MgForeignKey *key, TupleTableSlot *slot)
 		add_key(whole_hash(key->seed), MG_KEY_KEY_SHARE);
 	}
 	else if (columns_hash(key->columns, key->n_columns, key->seed, false, slot, &hash))
+	{
 		add_key(hash, MG_KEY_KEY_SHARE);
+		if (key->overlaps && !mgrepl_upgrade_is_complete())
+			add_key(whole_hash(key->seed), MG_KEY_KEY_SHARE);
+	}
 }
 
 bool
@@ -928,7 +1012,7 @@ mgrepl_keys_lock(MgRelKeys *keys, TupleTableSlot *row, uint64 number, mg_key_str
 	/* A weaker key than that of a change, so that it lets identical rows be inserted. */
 	if (keys->identity < 0)
 		add_key(key, Min(strength, MG_KEY_NO_KEY_UPDATE));
-	if (key != 0 && (keys->identity < 0 ? keys->n_indexes == 0 : !keys->indexes[keys->identity].whole) &&
+	if (key != 0 && (keys->identity < 0 ? keys->n_indexes == 0 : has_unique_keys(&keys->indexes[keys->identity])) &&
 		mgrepl_capture_has_key(key))
 		return false;
 	for (int i = 0; i < keys->n_indexes; i++)
@@ -1101,6 +1185,12 @@ note_added(MgKeyList *list, const MgIndexKey *key, const TupleTableSlot *row)
 	list->added = lappend(list->added, added);
 }
 
+static void
+list_whole_key(MgKeyList *list, const MgRelKeys *keys, const MgIndexKey *index, mg_key_strength strength)
+{
+	list_key(list, (mg_row_key) {.table = mgrepl_keys_table(keys),.key = mg_key_make(whole_hash(index->seed), strength)});
+}
+
 /* Adds the row's key under one index, if it has one.  A value that cannot be computed is left to certification. */
 static void
 list_index_key(MgKeyList *list, const MgRelKeys *keys, MgIndexKey *key, TupleTableSlot *row, bool is_new, bool evaluate)
@@ -1110,6 +1200,8 @@ list_index_key(MgKeyList *list, const MgRelKeys *keys, MgIndexKey *key, TupleTab
 	uint64		hash;
 	mg_row_key	name;
 
+	if (needs_whole_key(key))
+		list_whole_key(list, keys, key, MG_KEY_UPDATE);
 	if (key->evaluated != NULL && !key->whole)
 	{
 		if (!evaluate)
@@ -1121,7 +1213,7 @@ list_index_key(MgKeyList *list, const MgRelKeys *keys, MgIndexKey *key, TupleTab
 	if (!index_hash(key, row, number, &hash))
 		return;
 	name = index_row_key(keys, key, row, mg_key_make(hash, MG_KEY_UPDATE));
-	name.is_new = is_new && !key->whole;
+	name.is_new = is_new && !key->whole && !key->overlaps;
 	name.is_identity = key->names_row;
 	list_key(list, name);
 	note_computed(list, key, row, is_new, hash);
@@ -1132,16 +1224,67 @@ list_index_key(MgKeyList *list, const MgRelKeys *keys, MgIndexKey *key, TupleTab
 mg_row_key
 mgrepl_keys_row_to_lock(const MgRelKeys *keys, TupleTableSlot *row, mg_key_strength strength)
 {
+	const MgIndexKey *chosen = NULL;
+	mg_key		name = 0;
 	uint64		hash;
 
 	if (keys->identity >= 0)
 		return index_row_key(keys, &keys->indexes[keys->identity], row, mgrepl_keys_row(keys, row, strength));
 	slot_getsomeattrs(row, keys->attnum_max);
+
+	/* The seeds and the valid indexes are the same on all nodes, but the order of the list is not. */
 	for (const MgIndexKey *key = keys->indexes; key < keys->indexes + keys->n_indexes; key++)
-		if (key->plain && !key->whole &&
+		if (has_unique_keys(key) && key->valid && (chosen == NULL || key->seed < chosen->seed) &&
 			columns_hash(key->columns, key->n_columns, key->seed, key->nulls_equal, row, &hash))
-			return index_row_key(keys, key, row, mg_key_make(hash, strength));
+		{
+			chosen = key;
+			name = mg_key_make(hash, strength);
+		}
+	if (chosen != NULL)
+		return index_row_key(keys, chosen, row, name);
 	return (mg_row_key) {.table = mgrepl_keys_table(keys),.key = mg_key_make(mgrepl_keys_row(keys, row, strength), strength)};
+}
+
+/*
+ * Returns true if some session may name rows by this index, although this one does not.  An index
+ * becomes valid or invalid beside the holders of row locks.  Release 1.6 names a row without an
+ * identity by the first index in its node's order.
+ */
+static bool
+is_other_name(const MgRelKeys *keys, const MgIndexKey *key)
+{
+	return key->names_row ||
+		(keys->identity < 0 && has_unique_keys(key) && (!key->valid || !mgrepl_upgrade_is_complete()));
+}
+
+void
+mgrepl_keys_list_names(const MgRelKeys *keys, TupleTableSlot *row, mg_row_key name, MgKeyList *list)
+{
+	mg_key_strength strength = mg_key_get_strength(name.key);
+
+	list_key(list, name);
+	for (int i = 0; i < keys->n_indexes && name.key != 0; i++)
+	{
+		const MgIndexKey *key = &keys->indexes[i];
+		uint64		hash;
+
+		if (!is_other_name(keys, key))
+			continue;
+		if (needs_whole_key(key) || (key->whole && i != keys->identity))
+			list_whole_key(list, keys, key, strength);
+		if (i != keys->identity && !key->whole &&
+			columns_hash(key->columns, key->n_columns, key->seed, key->nulls_equal, row, &hash) &&
+			mg_key_make(hash, strength) != name.key)
+			list_key(list, index_row_key(keys, key, row, mg_key_make(hash, strength)));
+	}
+}
+
+mg_key
+mgrepl_keys_whole_identity(const MgRelKeys *keys, mg_key_strength strength)
+{
+	const MgIndexKey *identity = keys->identity >= 0 ? &keys->indexes[keys->identity] : NULL;
+
+	return identity != NULL && needs_whole_key(identity) ? mg_key_make(whole_hash(identity->seed), strength) : 0;
 }
 
 bool
@@ -1168,7 +1311,7 @@ mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old, TupleTab
 		for (int i = 0; i < keys->n_indexes && keeps_keys; i++)
 			keeps_keys = !keys->indexes[i].plain || !index_changed(&keys->indexes[i], rel, old, new);
 		name = mgrepl_keys_row_to_lock(keys, old, keeps_keys ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE);
-		list_key(list, name);
+		mgrepl_keys_list_names(keys, old, name, list);
 		if (keys->identity >= 0)
 			note_computed(list, &keys->indexes[keys->identity], old, false, name.key);
 	}
@@ -1189,7 +1332,7 @@ mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old, TupleTab
 void
 mgrepl_keys_existing(MgRelKeys *keys, TupleTableSlot *row, const List *indexes, MgKeyList *list)
 {
-	list_key(list, mgrepl_keys_row_to_lock(keys, row, MG_KEY_UPDATE));
+	mgrepl_keys_list_names(keys, row, mgrepl_keys_row_to_lock(keys, row, MG_KEY_UPDATE), list);
 	for (MgIndexKey *key = keys->indexes; key < keys->indexes + keys->n_indexes; key++)
 		if (!key->plain && (indexes == NIL || list_member_oid(indexes, key->indexoid)))
 			list_index_key(list, keys, key, row, false, true);
@@ -1247,7 +1390,7 @@ void
 mgrepl_keys_drawn(MgRelKeys *keys, Relation rel, TupleTableSlot *new, MgKeyList *list)
 {
 	for (MgIndexKey *key = keys->indexes; key < keys->indexes + keys->n_indexes; key++)
-		if (key->plain && !key->whole && (has_drawn_value(key, rel, new) || has_new_uuid(key, new)))
+		if (has_unique_keys(key) && (has_drawn_value(key, rel, new) || has_new_uuid(key, new)))
 			list_index_key(list, keys, key, new, true, false);
 }
 
@@ -1274,7 +1417,7 @@ bool
 mgrepl_keys_are_plain(const MgRelKeys *keys)
 {
 	for (int i = 0; i < keys->n_indexes; i++)
-		if (!keys->indexes[i].plain || keys->indexes[i].whole)
+		if (!has_unique_keys(&keys->indexes[i]))
 			return false;
 	return keys->identity >= 0;
 }
@@ -1312,6 +1455,10 @@ mgrepl_keys_meet(const MgRelKeys *keys, TupleTableSlot *row, const mg_writeset *
 
 		if (!key->names_row)
 			continue;
+
+		/* A writeset of release 1.6 has only the key of the whole constraint. */
+		if (key->overlaps && mg_writeset_has_key(ws, mg_key_make(whole_hash(key->seed), MG_KEY_NO_KEY_UPDATE)))
+			return true;
 		if (key->whole)
 			hash = whole_hash(key->seed);
 		else if (!columns_hash(key->columns, key->n_columns, key->seed, key->nulls_equal, row, &hash))
@@ -1349,7 +1496,7 @@ mgrepl_keys_serializable_write(const MgRelKeys *keys, Relation rel, TupleTableSl
 		const MgIndexKey *key = &keys->indexes[i];
 		uint64		hash;
 
-		if (key->plain && !key->whole &&
+		if (has_unique_keys(key) &&
 			columns_hash(key->columns, key->n_columns, lookup_seed(keys, key, rel), false, row, &hash))
 			add_key(hash, MG_KEY_NO_KEY_UPDATE);
 	}
@@ -1372,7 +1519,7 @@ mgrepl_keys_lookups(const MgRelKeys *keys, Relation rel)
 		MgLookupKey *lookup;
 
 		/* Writers on other nodes may ignore an index that is not valid. */
-		if (!key->plain || key->whole || !get_index_isvalid(key->indexoid))
+		if (!has_unique_keys(key) || !get_index_isvalid(key->indexoid))
 			continue;
 		lookup = palloc(sizeof(MgLookupKey));
 		lookup->index = key->indexoid;

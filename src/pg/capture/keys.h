@@ -16,7 +16,8 @@
  *	 foreign key set or changed KEY SHARE on the referenced row
  *	 locked, not changed        the lock's own strength on the row's identity; FOR
  *	                            UPDATE on all keys that a foreign key may name
- *	 exclusion constraint       UPDATE on the whole constraint (KEY SHARE by a DELETE)
+ *	 exclusion constraint       UPDATE on the values that it compares with =, or else on the
+ *	                            whole constraint (KEY SHARE by a DELETE)
  *	 no key (pg/capture/relation.h)     UPDATE on the content of the row that goes, KEY
  *	                            SHARE on that of the row that comes
  *
@@ -109,6 +110,16 @@ typedef struct MgKeyList
 extern mg_row_key mgrepl_keys_row_to_lock(const MgRelKeys *keys, TupleTableSlot *row,
 										  mg_key_strength strength);
 extern bool mgrepl_keys_locked_by_content(const MgRelKeys *keys, TupleTableSlot *row);
+
+/*
+ * Adds that name, and then the others under which some session may lock the row.  There are others
+ * only in rare cases, such as an invalid unique index or a rolling upgrade.
+ */
+extern void mgrepl_keys_list_names(const MgRelKeys *keys, TupleTableSlot *row, mg_row_key name,
+								   MgKeyList *list);
+
+/* The key that must accompany mgrepl_keys_row() if the identity is WITHOUT OVERLAPS, or 0 */
+extern mg_key mgrepl_keys_whole_identity(const MgRelKeys *keys, mg_key_strength strength);
 
 /*
  * Adds the keys that must be locked before a row is changed (pg/lock/row_locks.h).  "old" is NULL

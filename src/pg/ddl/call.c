@@ -50,6 +50,7 @@
 #include "pg/catalog/ddl_reach.h"
 #include "pg/catalog/ddl_text.h"
 #include "pg/catalog/ddl_tree.h"
+#include "pg/catalog/row_names.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/maintain.h"
 #include "pg/conflict/make_way.h"
@@ -175,9 +176,12 @@ static void
 call_of_script(const DdlCall *call)
 {
 	List	   *held;
+	List	   *renamed;
 
 	(void) mgrepl_ddl_reached(call->pstmt->utilityStmt, &held);
+	renamed = mgrepl_row_names_changed_by(call->pstmt->utilityStmt, held);
 	call_hook(call);
+	mgrepl_row_names_lock(renamed);
 	mgrepl_ddl_lock_reached(call->pstmt->utilityStmt, held);
 }
 
@@ -930,6 +934,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 				altered = mgrepl_ddl_lock_altered((AlterTableStmt *) parsetree);
 			require_names_free(parsetree, plan);
 			mgrepl_ddl_require_constraints_seen(parsetree);
+			mgrepl_row_names_lock_before(parsetree, plan->renamed);
 			require_rows_at_rest(parsetree);
 			hold_owners(parsetree, plan);
 			if (IsA(parsetree, ReindexStmt) && ((ReindexStmt *) parsetree)->kind == REINDEX_OBJECT_TABLE)
@@ -968,6 +973,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 				mgrepl_ddl_capture_scripted();
 			if (IsA(parsetree, AlterTableStmt) && !mgrepl_ddl_sets_flags(parsetree))
 				mgrepl_sequence_note_altered(((AlterTableStmt *) parsetree)->relation);
+			mgrepl_row_names_lock(plan->renamed);
 			mgrepl_ddl_lock_reached(parsetree, plan->held);
 		}
 		mgrepl_digest_capture(touched);

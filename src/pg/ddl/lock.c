@@ -261,6 +261,12 @@ wait_for_users(Oid relid, LOCKMODE mode, bool line)
 		wait_for_users_of_all(list_delete_first(find_all_inheritors(relid, NoLock, NULL)), mode);
 }
 
+void
+mgrepl_ddl_wait_for_row_lockers(Oid relid)
+{
+	wait_for_users(relid, ExclusiveLock, false);
+}
+
 static bool
 is_own(Oid relid)
 {

@@ -46,6 +46,9 @@ extern bool mgrepl_ddl_has_prepared(TransactionId xid);
  */
 extern void mgrepl_ddl_wait_for_tables(const DdlStatementType *type, Node *parsetree);
 
+/* Locks the table in the cluster, and waits for this node's sessions that lock or write rows. */
+extern void mgrepl_ddl_wait_for_row_lockers(Oid relid);
+
 /* Functions for the "wait" column of the table of statement types. */
 extern void mgrepl_ddl_wait_alter_table(Node *parsetree);
 extern void mgrepl_ddl_wait_create_table(Node *parsetree);

@@ -17,6 +17,7 @@
 
 #include "pg/catalog/ddl_reach.h"
 #include "pg/catalog/ddl_tree.h"
+#include "pg/catalog/row_names.h"
 #include "pg/ddl/lock.h"
 #include "pg/ddl/plan/name_keys.h"
 #include "pg/ddl/plan/role_keys.h"
@@ -113,6 +114,7 @@ has_children(Oid relid)
 /*
  * Appliers lock the "held" tables.  Writers of the "stopped" ones only wait at COMMIT, which would
  * be a deadlock if a later statement needed their table.  A parent's writers use other partitions.
+ * A statement that renames rows must also wait for the sessions that have only locked one.
  */
 static List *
 further_tables(const Tables *tables)
@@ -121,6 +123,14 @@ further_tables(const Tables *tables)
 	List	   *further = NIL;
 	ListCell   *cell;
 
+	foreach(cell, plan->renamed)
+	{
+		uint64		key = mgrepl_table_lock_key(lfirst_oid(cell));
+
+		if (key != 0 && !mgrepl_holds_table(key, MG_LOCK_EXCLUSIVE) &&
+			mgrepl_row_names_may_lock(lfirst_oid(cell)))
+			further = lappend_oid(further, lfirst_oid(cell));
+	}
 	foreach(cell, tables->queue->series ? list_union_oid(plan->held, plan->stopped) : plan->held)
 	{
 		Oid			relid = lfirst_oid(cell);
@@ -129,7 +139,7 @@ further_tables(const Tables *tables)
 		if (key != 0 && !mgrepl_holds_table(key, MG_LOCK_SHARE) && MgIsOwner(relid, GetUserId()) &&
 			(list_member_oid(plan->held, relid) ||
 			 (get_rel_relkind(relid) == RELKIND_RELATION && !has_children(relid))))
-			further = lappend_oid(further, relid);
+			further = list_append_unique_oid(further, relid);
 	}
 	return further;
 }
@@ -141,6 +151,8 @@ lock_next(void *arg)
 
 	if (!OidIsValid(tables->next))
 		tables->queue->lock_named(tables->queue->parsetree);
+	else if (list_member_oid(tables->plan->renamed, tables->next))
+		mgrepl_ddl_wait_for_row_lockers(tables->next);
 	else
 		mgrepl_table_lock_for_ddl(list_make1_oid(tables->next), ShareRowExclusiveLock);
 }

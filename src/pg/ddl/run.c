@@ -26,6 +26,7 @@
 #include "pg/capture/install.h"
 #include "pg/catalog/ddl_local.h"
 #include "pg/catalog/ddl_reach.h"
+#include "pg/catalog/row_names.h"
 #include "pg/ddl/contents.h"
 #include "pg/ddl/plan/create_database.h"
 #include "pg/ddl/plan/databases.h"
@@ -106,11 +107,13 @@ run_part(RawStmt *raw, const char *sql)
 	const DdlStatementType *type = mgrepl_ddl_statement_type(raw->stmt);
 	bool		more;
 	List	   *held;
+	List	   *renamed;
 	DdlApplying applying = {.sql = sql};
 
 	CommandCounterIncrement();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	(void) mgrepl_ddl_reached(raw->stmt, &held);
+	renamed = mgrepl_row_names_changed_by(raw->stmt, held);
 	more = prepare(type, raw->stmt, &applying);
 	PopActiveSnapshot();
 	if (more)
@@ -120,6 +123,7 @@ run_part(RawStmt *raw, const char *sql)
 			type->after(raw->stmt);
 	}
 	mgrepl_ddl_run_deferred(raw->stmt, &applying);
+	mgrepl_row_names_lock(renamed);
 	mgrepl_ddl_lock_reached(raw->stmt, held);
 	mgrepl_changes_note_statement(raw->stmt);
 }

@@ -161,6 +161,8 @@ static bool
 reserve_row(const ExecRowMark *mark, ItemPointer tid)
 {
 	mg_key		table = mgrepl_reserved_key_of_row_locks(mark->relid, MG_KEY_KEY_SHARE);
+	mg_key		whole = mgrepl_keys_whole_identity(mgrepl_relation_get(mark->relation)->keys,
+												   mgrepl_locks_strength(mark->markType));
 	mg_key		held = 0;
 
 	for (;;)
@@ -170,7 +172,7 @@ reserve_row(const ExecRowMark *mark, ItemPointer tid)
 
 		if (skip || key == 0 || key == held)
 			return !skip;
-		if (mgrepl_reservation_lock((mg_key[]) {table, key}, 2, mark->waitPolicy == LockWaitBlock))
+		if (mgrepl_reservation_lock((mg_key[]) {table, key, whole}, whole != 0 ? 3 : 2, mark->waitPolicy == LockWaitBlock))
 			held = key;
 		else if (mgrepl_reservation_would_wait(table))
 			(void) mgrepl_reservation_lock(&table, 1, true);	/* NOWAIT and SKIP LOCKED are about rows only */

@@ -388,7 +388,7 @@ strength_of(LockTupleMode mode)
 	return MG_KEY_UPDATE;
 }
 
-/* The key is 0 if the row has been deleted, or if no other node can find it. */
+/* Lists the row's names, and returns the first: 0 if it is deleted or no other node can find it. */
 static mg_row_key
 key_of_newest(MgRowLocks *work, ItemPointerData tid, mg_key_strength strength)
 {
@@ -414,6 +414,8 @@ key_of_newest(MgRowLocks *work, ItemPointerData tid, mg_key_strength strength)
 	work->by_content = key.key != 0 && mgrepl_keys_locked_by_content(work->keys, row);
 	if (key.key != 0)
 		reach_row(key.key, row);
+	work->list.n = 0;
+	mgrepl_keys_list_names(work->keys, row, key, &work->list);
 	ExecDropSingleTupleTableSlot(row);
 	return key;
 }
@@ -430,7 +432,6 @@ lock_newest(MgRowLocks *work, ItemPointerData tid, mg_key_strength strength, boo
 	{
 		mgrepl_held_rows_release(mark); /* the outdated key */
 		mark = mgrepl_held_locks_mark();
-		work->list = (MgKeyList) {&key, 1, 1, NIL};
 		if (!stays_unlocked(work) && !hold(work, MG_LOCK_ROW_SHARE, wait))
 			return false;
 		if (mgrepl_held_locks_mark() == mark)

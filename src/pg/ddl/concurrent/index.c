@@ -67,6 +67,7 @@
 #include "pg/catalog/ddl_text.h"
 #include "pg/catalog/ddl_tree.h"
 #include "pg/catalog/index_state.h"
+#include "pg/catalog/row_names.h"
 #include "pg/conflict/beside_prepared.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/ddl/concurrent/errand.h"
@@ -326,7 +327,9 @@ build_phases(const LockRelId *lock, Oid index)
 	WaitForLockers(tag, ShareLock, true);
 	build_anew(lock->relId, index);
 	mgrepl_ddl_next_transaction();
-	WaitForLockers(tag, ShareLock, true);
+
+	/* Sessions that have locked rows under only their earlier names must end, too. */
+	WaitForLockers(tag, mgrepl_row_names_depend_on(index) ? ExclusiveLock : ShareLock, true);
 	limit = enter_rest(lock->relId, index);
 	mgrepl_ddl_next_transaction();
 	WaitForOlderSnapshots(limit, true);
@@ -502,6 +505,8 @@ enter_prepared(Oid relid, Oid index)
 static void
 build_late(Oid relid, Oid index)
 {
+	if (mgrepl_row_names_depend_on(index))
+		(void) mgrepl_beside_prepared_lock_for_index(relid, ExclusiveLock);
 	if (!mgrepl_beside_prepared_lock_for_index(relid, ShareLock) || state_of(index) == STATE_GONE)
 	{
 		MgReindexIndex(index);

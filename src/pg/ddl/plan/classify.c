@@ -10,6 +10,7 @@
 
 #include "pg/catalog/ddl_reach.h"
 #include "pg/catalog/ddl_tree.h"
+#include "pg/catalog/row_names.h"
 #include "pg/ddl/plan/classify.h"
 #include "pg/ddl/plan/databases.h"
 #include "pg/ddl/plan/name_keys.h"
@@ -39,6 +40,7 @@ add_reached_keys(DdlPlan *plan, Node *parsetree)
 
 	plan->lets_lock_rows = false;	/* the row keys of these tables can change */
 	plan->reached = mgrepl_ddl_reached(parsetree, &plan->held);
+	plan->renamed = mgrepl_row_names_changed_by(parsetree, plan->held);
 
 	/* In release 1.6, appliers lock these tables, and their keys order a row after its label. */
 	if (mgrepl_ddl_adds_label(parsetree) && !mgrepl_upgrade_is_complete())

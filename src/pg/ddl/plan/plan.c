@@ -43,6 +43,7 @@
 #include "pg/catalog/ddl_differ.h"
 #include "pg/catalog/ddl_reach.h"
 #include "pg/catalog/ddl_tree.h"
+#include "pg/catalog/row_names.h"
 #include "pg/ddl/plan/databases.h"
 #include "pg/ddl/plan/named.h"
 #include "pg/ddl/plan/objects.h"
@@ -247,7 +248,7 @@ mgrepl_ddl_plan_create_index(DdlPlan *plan, Node *parsetree)
 	IndexStmt  *stmt = castNode(IndexStmt, parsetree);
 	Oid			relid;
 
-	plan->lets_lock_rows = true;
+	plan->lets_lock_rows = mgrepl_row_names_changed_by(parsetree, NIL) == NIL;
 	mgrepl_ddl_plan_relation(plan, parsetree);
 	relid = stmt->unique && plan->queues ? RangeVarGetRelid(stmt->relation, NoLock, true) : InvalidOid;
 	if (OidIsValid(relid) && mgrepl_ddl_is_older_table(relid))

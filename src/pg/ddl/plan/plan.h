@@ -63,6 +63,7 @@ typedef struct DdlPlan
 	List	   *stopped;		/* OIDs: the relations whose writers its keys stop */
 	List	   *reached;		/* OIDs: mgrepl_ddl_reached */
 	List	   *held;			/* those of them that mgrepl_ddl_lock_reached has to lock */
+	List	   *renamed;		/* OIDs: mgrepl_row_names_changed_by() */
 	bool		empties_here;	/* TRUNCATE names a table whose rows only this node has */
 	List	   *emptied;		/* OIDs: the tables that other nodes empty for it */
 	bool		nothing;		/* IF [NOT] EXISTS finds nothing to do: LOCAL, as long as that is so */
