@@ -64,7 +64,12 @@ sub other_room
 	return $got;
 }
 
-sub is_upgrading { return -e $c->node($_[0])->data_dir . '/pg_stat/mgrepl.upgrading'; }
+sub is_upgrading
+{
+	my ($i) = @_;
+
+	return -e $c->node($i)->data_dir . '/pg_stat/mgrepl.upgrading';
+}
 
 # The upgrade ends only when the floor has risen, which needs commits.
 sub complete_upgrade
