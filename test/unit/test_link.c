@@ -4,6 +4,8 @@
 #include "cluster.h"
 #include "seed.h"
 
+#include "core/release.h"
+
 #define SECOND_US	1000000
 
 static void
