@@ -114,7 +114,7 @@ SKIP:
 	must($one, q{
 CREATE TABLE stay (room int, during int4range, guest text,
 	PRIMARY KEY (room, during WITHOUT OVERLAPS));
-CREATE TABLE meal (room bigint, during int4range,
+CREATE TABLE meal (room int, during int4range,
 	FOREIGN KEY (room, PERIOD during) REFERENCES stay (room, PERIOD during));
 INSERT INTO stay SELECT room, '[1,9)' FROM generate_series(1, 5) room});
 	my $lock = 'SELECT FROM stay WHERE room = 1 FOR UPDATE';
