@@ -71,6 +71,7 @@
 #include "pg/util/session.h"
 #include "pg/writeset/circumstances.h"
 #include "pg/writeset/environment.h"
+#include "pg/writeset/key_hash.h"
 #include "pg/writeset/ready.h"
 
 /*
@@ -162,6 +163,17 @@ wait_for_dependency(uint64 seqno)
 }
 
 /*
+ * Can the writeset build on earlier ones with which it shares no key?  DDL, and rows that hold names,
+ * can build on DDL.  A row that is found by its content needs its insertion.
+ */
+static bool
+needs_all_it_saw(const mg_writeset *ws)
+{
+	return (ws->header.flags & (MG_WS_STATEMENT | MG_WS_STRICT)) != 0 ||
+		mg_writeset_has_key(ws, mg_key_make(mgrepl_key_hash_by_content(), MG_KEY_KEY_SHARE));
+}
+
+/*
  * One local transaction for all of the group, or for what comes before a mark in
  * it.  Returns how many that was.
  *
@@ -212,11 +224,8 @@ apply_group(const MgOrderEntry *group, int n)
 		if (legacy)
 			wait_for_dependency(group[i].seqno - 1);
 
-		/*
-		 * DDL, and rows that hold names, can build on DDL with which they share no key.  A commit is
-		 * visible a moment before it counts in last_seen.
-		 */
-		else if ((ws.header.flags & (MG_WS_STATEMENT | MG_WS_STRICT)) != 0)
+		/* A commit is visible a moment before it counts in last_seen. */
+		else if (needs_all_it_saw(&ws))
 			wait_for_dependency(Min(ws.header.last_seen + 1, group[0].seqno - 1));
 		statements = (ws.header.flags & MG_WS_STATEMENT) != 0;
 		if (prepares)

@@ -548,6 +548,8 @@ add_row(mg_event_type type, const MgRowChange *change, uint8 flags,
 	mgrepl_open_end_event(type, info->number, flags, old, new);
 	if (flags & MG_LOCAL_OWN)
 		mgrepl_open.chained = true;
+	if (change->old != NULL && info->n_identity == 0)
+		mgrepl_open.by_content = true;
 }
 
 /* Was the row version made by this transaction? */

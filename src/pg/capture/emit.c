@@ -49,7 +49,9 @@
 #include "pg/node/error.h"
 #include "pg/submit/reserved.h"
 #include "pg/writeset/across.h"
+#include "pg/writeset/capture_event.h"
 #include "pg/writeset/footprint.h"
+#include "pg/writeset/key_hash.h"
 #include "pg/writeset/message_kinds.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/table_info.h"
@@ -647,6 +649,8 @@ mgrepl_capture_close(void)
 	{
 		if (mgrepl_open.unchecked)
 			check_unchecked();
+		if (mgrepl_open.by_content)
+			mgrepl_capture_key(mg_key_make(mgrepl_key_hash_by_content(), MG_KEY_KEY_SHARE));
 		mg_keys_normalize(mgrepl_open.keys, &mgrepl_open.at.n_keys);
 		mgrepl_open.n_sorted_keys = mgrepl_open.at.n_keys;
 		memset(&plan, 0, sizeof(plan));

@@ -863,6 +863,14 @@ add_row_key(const MgRelKeys *keys, TupleTableSlot *slot, mg_key_strength strengt
 	add_key(hash, strength);
 }
 
+/* Appliers of release 1.6 need this key to apply an insertion before the row's deletion. */
+static void
+add_new_row_key(const MgRelKeys *keys, TupleTableSlot *slot)
+{
+	if (!mgrepl_upgrade_is_complete())
+		add_row_key(keys, slot, MG_KEY_KEY_SHARE);
+}
+
 static void
 add_foreign_key(const MgForeignKey *key, TupleTableSlot *slot)
 {
@@ -939,7 +947,7 @@ mgrepl_keys_insert(MgRelKeys *keys, TupleTableSlot *new, uint64 row)
 	for (int i = 0; i < keys->n_foreign; i++)
 		add_foreign_key(&keys->foreign[i], new);
 	if (keys->identity < 0)
-		add_row_key(keys, new, MG_KEY_KEY_SHARE);
+		add_new_row_key(keys, new);
 }
 
 void
@@ -999,7 +1007,7 @@ mgrepl_keys_update(MgRelKeys *keys, Relation rel, TupleTableSlot *old, uint64 ol
 	if (keys->identity < 0)
 	{
 		add_row_key(keys, old, MG_KEY_UPDATE);
-		add_row_key(keys, new, MG_KEY_KEY_SHARE);
+		add_new_row_key(keys, new);
 	}
 	return key_update ? MG_KEY_UPDATE : MG_KEY_NO_KEY_UPDATE;
 }
@@ -1009,7 +1017,7 @@ mgrepl_keys_lock(MgRelKeys *keys, TupleTableSlot *row, uint64 number, mg_key_str
 {
 	mg_key		key = mgrepl_keys_row(keys, row, strength);
 
-	/* A weaker key than that of a change, so that it lets identical rows be inserted. */
+	/* A weaker key than that of a change, so that it lets members of 1.6 insert identical rows. */
 	if (keys->identity < 0)
 		add_key(key, Min(strength, MG_KEY_NO_KEY_UPDATE));
 	if (key != 0 && (keys->identity < 0 ? keys->n_indexes == 0 : has_unique_keys(&keys->indexes[keys->identity])) &&

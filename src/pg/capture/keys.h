@@ -18,14 +18,13 @@
  *	                            UPDATE on all keys that a foreign key may name
  *	 exclusion constraint       UPDATE on the values that it compares with =, or else on the
  *	                            whole constraint (KEY SHARE by a DELETE)
- *	 no key (pg/capture/relation.h)     UPDATE on the content of the row that goes, KEY
- *	                            SHARE on that of the row that comes
+ *	 no key (pg/capture/relation.h)     UPDATE on the content of the row that goes
  *
  * An index that is about to become the identity, or has just been it, counts as one too.
  *
- * Rows with the same content need not keep each other out when they come, only
- * be there before one of them goes.  Two transactions that take one of them away
- * meet in the key, or in the row if one of them is local (pg/apply/content.c).
+ * The content of a new row is no key, so it conflicts with nothing (decision 0123).  Two
+ * transactions that remove identical rows conflict in the key, or in the row if one of them is
+ * local (pg/apply/content.c).
  *
  * A unique index whose equality is not its types' own hashable one is one key
  * as a whole: coarser, never unsound.

@@ -87,6 +87,12 @@ mgrepl_key_hash_renaming(void)
 }
 
 uint64
+mgrepl_key_hash_by_content(void)
+{
+	return mgrepl_hash_text("by content", KEY_SEED);
+}
+
+uint64
 mgrepl_key_hash_roles(void)
 {
 	return mgrepl_hash_text("roles", KEY_SEED);

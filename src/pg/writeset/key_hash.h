@@ -34,6 +34,9 @@ extern uint64 mgrepl_key_hash_object(const char *schema, const char *name);
 /* Marks a writeset that changes such a name.  It is only shared, so it never conflicts. */
 extern uint64 mgrepl_key_hash_renaming(void);
 
+/* Marks a writeset whose rows appliers find by their content.  It is only shared, too. */
+extern uint64 mgrepl_key_hash_by_content(void);
+
 /* Makes any hash specific to the current database.  Applied twice, it gives the original. */
 extern uint64 mgrepl_key_hash_in_database(uint64 hash);
 

@@ -129,6 +129,7 @@ typedef struct MgOpenWriteset
 	bool		closed;			/* by mgrepl_capture_close */
 	bool		chained;		/* some row version of this transaction was replaced by it, or some table is emptied, or `across` was not empty */
 	bool		unchecked;		/* some table was */
+	bool		by_content;		/* some event names an existing row by its content */
 	MgPosition	at;
 	uint64		rows;			/* row versions looked at */
 
