@@ -57,6 +57,7 @@
 #include "pg/ddl/reconcile/before.h"
 #include "pg/ddl/reconcile/inlined.h"
 #include "pg/node/ahead.h"
+#include "pg/node/order.h"
 #include "pg/nontable/large_object.h"
 #include "pg/nontable/logical_message.h"
 #include "pg/nontable/notify.h"
@@ -567,6 +568,56 @@ apply_lock(MgOpenTable *t, const MgRow *key, LockTupleMode mode, const MgApplyPo
 	ExecClearTuple(t->local_slot);
 }
 
+/* Locks an identical row that has exactly these holders.  Returns false if there is none. */
+static bool
+lock_held_by(MgOpenTable *t, const MgRow *key, int holders, LockTupleMode mode, const MgApplyPoint *at)
+{
+	bool		found;
+
+	while ((found = mgrepl_find_held_by(t, key, holders, at)) &&
+		   mgrepl_lock_row(t->rel, t->local_slot->tts_tid, t->lock_slot, mode, TUPLE_LOCK_FLAG_LOCK_UPDATE_IN_PROGRESS,
+						   at->seqno) == MG_LOCK_CHANGED)
+		renew_snapshot();
+	ExecClearTuple(t->local_slot);
+	return found;
+}
+
+/*
+ * A prepared transaction's lock on a row without a key.  All nodes must be left with as many identical
+ * rows for each set of holders, or a later writeset could find no free one (decision 0123).
+ */
+static void
+apply_prepared_lock(MgOpenTable *t, const MgRow *key, LockTupleMode mode, const MgApplyPoint *at)
+{
+	uint32		joined = 0;
+
+	if (mode != LockTupleShare)
+	{
+		if (lock_held_by(t, key, MG_HELD_BY_NONE, mode, at))
+			return;
+
+		/* In the turn no insertion can be missing, so the writeset has changed the row itself. */
+		if (at->in_turn)
+			apply_lock(t, key, mode, at);
+		else
+			mgrepl_skipped_until_turn(at->seqno);
+		return;
+	}
+
+	/* Which rows are shared depends on all earlier writesets, even those without a common key. */
+	if (!at->in_turn)
+	{
+		mgrepl_skipped_until_turn(at->seqno);
+		return;
+	}
+
+	/* Shared rows differ in their holders, so it takes all of them rather than choose. */
+	while (lock_held_by(t, key, MG_HELD_PREPARED_SHARE, mode, at))
+		joined++;
+	if (!mgrepl_use_joined_row(t, key, joined))
+		(void) lock_held_by(t, key, MG_HELD_BY_NONE, mode, at);
+}
+
 static LockTupleMode
 lock_mode_of(const mg_event *event)
 {
@@ -578,6 +629,15 @@ lock_mode_of(const mg_event *event)
 	};
 
 	return modes[(event->body[MG_ROW_HEAD_BYTES - 1] >> MG_ROW_STRENGTH_SHIFT) & 3];
+}
+
+/* Only a writeset that is prepared is sure to have keys as strong as MG_ROW_WAS_LOCKED. */
+static LockTupleMode
+update_mode_of(const mg_event *event, const MgApplyPoint *at)
+{
+	if ((at->row_flags & MG_ROW_WAS_LOCKED) != 0 && (at->ws->header.flags & MG_WS_PREPARE) != 0)
+		return LockTupleExclusive;
+	return lock_mode_of(event);
 }
 
 static void
@@ -594,9 +654,11 @@ apply_row_event(const mg_event *event, bool more, MgApplyPoint *at)
 	if (event->type == MG_EVENT_INSERT)
 		apply_insert(t, more, at);
 	else if (event->type == MG_EVENT_UPDATE)
-		apply_update(t, key, lock_mode_of(event), at);
+		apply_update(t, key, update_mode_of(event, at), at);
 	else if (event->type == MG_EVENT_DELETE)
 		apply_delete(t, key, (event->body[MG_ROW_HEAD_BYTES - 1] & MG_ROW_MOVED) != 0, at);
+	else if (t->table->identity.n == 0 && (at->ws->header.flags & MG_WS_PREPARE) != 0)
+		apply_prepared_lock(t, key, lock_mode_of(event), at);
 	else
 		apply_lock(t, key, lock_mode_of(event), at);
 	ResetPerTupleExprContext(t->estate);
@@ -1005,6 +1067,7 @@ mgrepl_apply_writeset(const mg_writeset *ws, mg_seqno seqno)
 
 	if (mgrepl_trx.lxid != MgProcLxid(MyProc))
 		begin_transaction();
+	at.in_turn = mgrepl_order_committed() + 1 == seqno;
 	mgrepl_trx.n_refs = 0;
 	mgrepl_value_forget_named();
 	if (seqno != MG_AHEAD_SEQNO)

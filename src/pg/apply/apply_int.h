@@ -160,9 +160,13 @@ typedef struct MgContent
 	bool		names_objects;	/* some value can */
 	bool		gone_are_one;	/* of these, those that are not there */
 	bool		only_locks;		/* this search leaves the row for a later change */
+	bool		prepares;		/* the writeset is to be prepared */
+	int			holders;		/* that this search accepts: MG_HELD_* */
+	bool		passed_over;	/* it has rejected an identical row for its holders */
 	bool		gathered;		/* it was decided whether to gather: */
 	struct HTAB *places;		/* where the rows are that the segment changes; NULL: not gathered */
 	ItemPointerData *tids;
+	struct HTAB *joined;		/* for mgrepl_use_joined_row(), or NULL */
 } MgContent;
 
 /* Lives in its own executor state's memory. */
@@ -258,6 +262,7 @@ typedef struct MgApplyPoint
 	const MgTableName *name;
 	MgTableRef *ref;			/* of the row event at hand */
 	const mg_writeset *ws;
+	bool		in_turn;		/* all earlier writesets were committed when it began */
 	uint64		segment_start;	/* offsets of events */
 	uint64		segment_end;
 	MgChains	chains;
@@ -318,6 +323,15 @@ extern MgLockResult mgrepl_lock_result(TM_Result result);
 /* Nobody had locked or changed the row when it was found. */
 extern bool mgrepl_row_is_free(TupleTableSlot *slot);
 
+/* Who has locked a row, in SHARE mode or a stronger one.  Running sessions do not count. */
+#define MG_HELD_BY_NONE				0
+#define MG_HELD_BY_SELF				0x01
+#define MG_HELD_PREPARED_SHARE		0x02
+#define MG_HELD_PREPARED_EXCLUSIVE	0x04
+#define MG_HELD_BY_ANY				(-1)	/* for a search */
+
+extern int	mgrepl_row_holders(TupleTableSlot *slot);
+
 extern MgLockResult mgrepl_lock_row(Relation rel, ItemPointerData tid, TupleTableSlot *scratch,
 									LockTupleMode mode, uint8 flags, mg_seqno seqno);
 
@@ -335,9 +349,19 @@ extern void mgrepl_wait_out(TransactionId xid, mg_seqno seqno, Relation rel, Ite
 
 /*
  * A row that is identical in the columns of the identity, as of the active
- * snapshot, into t->local_slot.  Only the first change of a row in a segment searches.
+ * snapshot, into t->local_slot.  Only the first change of a row in a segment searches.  A change
+ * avoids the rows that a prepared transaction holds.
  */
 extern bool mgrepl_find_by_content(MgOpenTable *t, const MgRow *key, bool only_locks, const MgApplyPoint *at);
+
+/* The same for a lock.  Finds only a row with exactly these holders, unless they are MG_HELD_BY_ANY. */
+extern bool mgrepl_find_held_by(MgOpenTable *t, const MgRow *key, int holders, const MgApplyPoint *at);
+
+/*
+ * Counts the identical rows that the segment has come to share with prepared transactions.  Adds "more"
+ * of them, and assigns one to the present event.  Returns false if all are assigned already.
+ */
+extern bool mgrepl_use_joined_row(MgOpenTable *t, const MgRow *key, uint32 more);
 
 /* Once more, where that has not found it: an index is out of order when an attribute of its type has been dropped. */
 extern bool mgrepl_find_past_index(MgOpenTable *t, const MgRow *key);

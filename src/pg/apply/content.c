@@ -5,7 +5,7 @@
  * of them.  What travels of a value is the same for the same value (pg/writeset/value.h),
  * so two values are identical if their bytes are, here or as they travel.  Of
  * several identical rows it does not matter which one goes, as long as each
- * event takes another one.
+ * event takes another one, and leaves those that prepared transactions hold (decision 0123).
  *
  * Where an index covers some of the columns, only the rows that it gives are
  * compared; else all of them.  That is too slow for a statement that changes
@@ -120,6 +120,36 @@ is_done(MgOpenTable *t)
 	return TransactionIdIsCurrentTransactionId(xid) || mgrepl_prepared_is(xid);
 }
 
+/* The applier's own locks count only if they will outlast the writeset. */
+static int
+holders_of(MgOpenTable *t)
+{
+	int			holders = mgrepl_row_holders(t->local_slot);
+
+	return t->content.prepares ? holders : holders & ~MG_HELD_BY_SELF;
+}
+
+/* Has an earlier segment of a writeset that is to be prepared written the row?  Nobody else sees it. */
+static bool
+is_uncommitted(MgOpenTable *t)
+{
+	return t->content.prepares && TTS_IS_BUFFERTUPLE(t->local_slot) &&
+		TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetRawXmin(ExecFetchSlotHeapTuple(t->local_slot, false, NULL)->t_data));
+}
+
+static bool
+has_wanted_holders(MgOpenTable *t)
+{
+	MgContent  *content = &t->content;
+
+	if (content->holders == MG_HELD_BY_ANY)
+		return true;
+	if (holders_of(t) == content->holders && !(content->only_locks && is_uncommitted(t)))
+		return true;
+	content->passed_over = true;
+	return false;
+}
+
 static bool
 is_it(MgOpenTable *t, const MgRow *key, MemoryContext scratch)
 {
@@ -128,7 +158,7 @@ is_it(MgOpenTable *t, const MgRow *key, MemoryContext scratch)
 
 	CHECK_FOR_INTERRUPTS();
 	t->content.looked_at++;
-	found = !is_done(t) && row_is_identical(t, key);
+	found = !is_done(t) && row_is_identical(t, key) && has_wanted_holders(t);
 	MemoryContextSwitchTo(old);
 	MemoryContextReset(scratch);
 	return found;
@@ -186,6 +216,8 @@ typedef struct MgPlaces
 	uint32		found;
 	uint32		used;
 	uint32		first;			/* tids[first], room for `wanted` */
+	List	   *held;			/* the addresses of further rows, which not every event may take */
+	int			next_held;
 } MgPlaces;
 
 static uint64
@@ -259,7 +291,18 @@ encode_row(MgOpenTable *t, StringInfo to)
 	}
 }
 
-/* All that it allocates lives until the end of the writeset; it is no more than the writeset has events. */
+static void
+note_held(MgPlaces *entry, ItemPointerData tid)
+{
+	MemoryContext old = MemoryContextSwitchTo(mgrepl_trx.writeset_context);
+	ItemPointer copy = palloc(sizeof(ItemPointerData));
+
+	*copy = tid;
+	entry->held = lappend(entry->held, copy);
+	MemoryContextSwitchTo(old);
+}
+
+/* All that it allocates lives until the end of the writeset; it is no more than there are events and held rows. */
 static void
 gather(MgOpenTable *t, const MgApplyPoint *at, MemoryContext scratch)
 {
@@ -293,7 +336,14 @@ gather(MgOpenTable *t, const MgApplyPoint *at, MemoryContext scratch)
 		encode_row(t, &bytes);
 		hash = content_hash(t, (uint8 *) bytes.data, bytes.len);
 		entry = hash_search(content->places, &hash, HASH_FIND, NULL);
-		if (entry == NULL || entry->found == entry->wanted)
+		if (entry == NULL)
+			continue;
+		if (holders_of(t) != MG_HELD_BY_NONE || is_uncommitted(t))
+		{
+			note_held(entry, t->local_slot->tts_tid);
+			continue;
+		}
+		if (entry->found == entry->wanted)
 			continue;
 		if (entry->found == 0)
 		{
@@ -307,18 +357,39 @@ gather(MgOpenTable *t, const MgApplyPoint *at, MemoryContext scratch)
 }
 
 static bool
+is_at(MgOpenTable *t, ItemPointer tid, const MgRow *key, MemoryContext scratch)
+{
+	return table_tuple_fetch_row_version(t->rel, tid, GetActiveSnapshot(), t->local_slot) && is_it(t, key, scratch);
+}
+
+static bool
 search_places(MgOpenTable *t, const MgRow *key, MemoryContext scratch)
 {
+	MgContent  *content = &t->content;
 	uint64		hash = content_hash(t, key->all, key->all_len);
-	MgPlaces   *entry = hash_search(t->content.places, &hash, HASH_FIND, NULL);
+	MgPlaces   *entry = hash_search(content->places, &hash, HASH_FIND, NULL);
+	bool		takes_free = content->holders == MG_HELD_BY_NONE;
 
-	for (uint32 i = entry != NULL ? entry->used : 0; entry != NULL && i < entry->found; i++)
-		if (table_tuple_fetch_row_version(t->rel, &t->content.tids[entry->first + i], GetActiveSnapshot(), t->local_slot) &&
-			is_it(t, key, scratch))
+	if (entry == NULL)
+		return false;
+
+	/* None of these was held when it was gathered.  The used ones are changed or locked by now. */
+	for (uint32 i = entry->used; i < entry->found && content->holders != MG_HELD_PREPARED_SHARE; i++)
+		if (is_at(t, &content->tids[entry->first + i], key, scratch))
 		{
-			entry->used += i == entry->used && !t->content.only_locks;
+			entry->used += i == entry->used && takes_free;
 			return true;
 		}
+
+	/* The search goes on after the last row that it has found, which has been taken since. */
+	for (int n = list_length(entry->held); n > 0; n--)
+	{
+		ItemPointer tid = list_nth(entry->held, entry->next_held);
+
+		entry->next_held = (entry->next_held + 1) % list_length(entry->held);
+		if (is_at(t, tid, key, scratch))
+			return true;
+	}
 	return false;
 }
 
@@ -343,6 +414,7 @@ consider_gathering(MgOpenTable *t, const MgApplyPoint *at, MemoryContext scratch
 		memset(content, 0, sizeof(*content));
 		content->segment = mgrepl_trx.segments;
 		content->names_objects = names_objects(t->table);
+		content->prepares = (at->ws->header.flags & MG_WS_PREPARE) != 0;
 	}
 	if (content->gathered || t->table->identity.n > 0 || content->looked_at < GATHER_AFTER_ROWS ||
 		content->looked_at < content->searches * GATHER_ROWS_PER_SEARCH)
@@ -367,22 +439,96 @@ search(MgOpenTable *t, const MgRow *key, MemoryContext scratch, MgSearch first, 
 	return found;
 }
 
-bool
-mgrepl_find_by_content(MgOpenTable *t, const MgRow *key, bool only_locks, const MgApplyPoint *at)
+static bool
+search_cheapest(MgOpenTable *t, const MgRow *key, MemoryContext scratch)
+{
+	MgContent  *content = &t->content;
+
+	if (content->places != NULL && search(t, key, scratch, search_places, search_places))
+		return true;
+
+	/* A locked row is absent if its own transaction wrote it.  Each would cost a whole pass. */
+	if (content->places != NULL && content->only_locks)
+		return false;
+	return search(t, key, scratch, t->scan != NULL ? search_index : search_table, search_table);
+}
+
+/* Takes a free row if there is one.  Otherwise the caller encounters the row's holder, and reports it. */
+static bool
+choose_for_change(MgOpenTable *t, const MgRow *key, MemoryContext scratch, MgSearch how)
+{
+	t->content.only_locks = false;
+	t->content.passed_over = false;
+	t->content.holders = MG_HELD_BY_NONE;
+	if (how(t, key, scratch))
+		return true;
+	t->content.holders = MG_HELD_BY_ANY;
+	return t->content.passed_over && how(t, key, scratch);
+}
+
+/* Returns the memory context for comparisons, which the caller deletes. */
+static MemoryContext
+begin_search(MgOpenTable *t, const MgApplyPoint *at)
 {
 	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "mgrepl match", ALLOCSET_SMALL_SIZES);
-	bool		found;
 
 	consider_gathering(t, at, scratch);
 	t->content.searches++;
-	t->content.only_locks = only_locks;
-	found = t->content.places != NULL && search(t, key, scratch, search_places, search_places);
+	return scratch;
+}
 
-	/* A locked row is absent if its own transaction wrote it.  Each would cost a whole pass. */
-	if (!found && !(only_locks && t->content.places != NULL))
-		found = search(t, key, scratch, t->scan != NULL ? search_index : search_table, search_table);
+bool
+mgrepl_find_held_by(MgOpenTable *t, const MgRow *key, int holders, const MgApplyPoint *at)
+{
+	MemoryContext scratch = begin_search(t, at);
+	bool		found;
+
+	t->content.only_locks = true;
+	t->content.holders = holders;
+	found = search_cheapest(t, key, scratch);
 	MemoryContextDelete(scratch);
 	return found;
+}
+
+bool
+mgrepl_find_by_content(MgOpenTable *t, const MgRow *key, bool only_locks, const MgApplyPoint *at)
+{
+	MemoryContext scratch;
+	bool		found;
+
+	if (only_locks)
+		return mgrepl_find_held_by(t, key, MG_HELD_BY_ANY, at);
+	scratch = begin_search(t, at);
+	found = choose_for_change(t, key, scratch, search_cheapest);
+	MemoryContextDelete(scratch);
+	return found;
+}
+
+typedef struct MgJoined
+{
+	uint64		hash;			/* of the row in the event */
+	uint32		unassigned;
+} MgJoined;
+
+bool
+mgrepl_use_joined_row(MgOpenTable *t, const MgRow *key, uint32 more)
+{
+	uint64		hash = hash_bytes_extended(key->all, key->all_len, 0);
+	MgJoined   *entry;
+	bool		known;
+
+	if (t->content.joined == NULL)
+	{
+		HASHCTL		ctl = {.keysize = sizeof(uint64),.entrysize = sizeof(MgJoined),.hcxt = mgrepl_trx.writeset_context};
+
+		t->content.joined = hash_create("mgrepl joined rows", 16, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	}
+	entry = hash_search(t->content.joined, &hash, HASH_ENTER, &known);
+	entry->unassigned = (known ? entry->unassigned : 0) + more;
+	if (entry->unassigned == 0)
+		return false;
+	entry->unassigned--;
+	return true;
 }
 
 /*
@@ -398,7 +544,7 @@ mgrepl_find_past_index(MgOpenTable *t, const MgRow *key)
 	if (t->scan == NULL || t->table->identity.n > 0)
 		return false;
 	scratch = AllocSetContextCreate(CurrentMemoryContext, "mgrepl match", ALLOCSET_SMALL_SIZES);
-	found = search_table(t, key, scratch);
+	found = choose_for_change(t, key, scratch, search_table);
 	MemoryContextDelete(scratch);
 	return found;
 }

@@ -24,6 +24,7 @@
 static struct
 {
 	LocalTransactionId lxid;
+	bool		until_turn;		/* the draft lacks a lock that cannot be added */
 	List	   *prepared;		/* XIDs, stored as integers */
 	List	   *tables;
 	List	   *modes;			/* one for each table */
@@ -40,7 +41,7 @@ static MemoryContext
 begin_note(void)
 {
 	if (!mgrepl_skipped_any())
-		skipped.prepared = skipped.tables = skipped.modes = NIL;
+		memset(&skipped, 0, sizeof(skipped));
 	skipped.lxid = MgProcLxid(MyProc);
 	return MemoryContextSwitchTo(TopTransactionContext);
 }
@@ -62,6 +63,18 @@ mgrepl_skipped_rely_on(TransactionId prepared, mg_seqno seqno)
 	skipped.prepared = list_append_unique_int(skipped.prepared, (int) prepared);
 	MemoryContextSwitchTo(caller);
 	return true;
+}
+
+void
+mgrepl_skipped_until_turn(mg_seqno seqno)
+{
+	if (seqno != MG_AHEAD_SEQNO)
+		ereport(ERROR,
+				(mgrepl_errcode_prepared_lock(),
+				 errmsg("writeset %llu can lock its rows only in its turn",
+						(unsigned long long) seqno)));
+	MemoryContextSwitchTo(begin_note());
+	skipped.until_turn = true;
 }
 
 /* A holder can be prepared during this wait.  The time limit then causes another attempt. */
@@ -120,6 +133,11 @@ mgrepl_skipped_check(mg_seqno seqno)
 	ListCell   *cell;
 	ListCell   *mode;
 
+	if (skipped.until_turn)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("the writeset can lock its rows only in its turn"),
+				 mgrepl_errfinal()));
 	foreach(cell, skipped.prepared)
 		if (!TransactionIdIsInProgress((TransactionId) lfirst_int(cell)))
 			ereport(ERROR,

@@ -17,6 +17,12 @@
 /* May the applier rely on this prepared transaction to stay until it has committed? */
 extern bool mgrepl_skipped_rely_on(TransactionId prepared, mg_seqno seqno);
 
+/*
+ * The writeset has a lock that can be taken only in its turn, and has begun earlier.  Raises an error
+ * that has it applied again then.  A draft goes on without the lock, and gets the error in its turn.
+ */
+extern void mgrepl_skipped_until_turn(mg_seqno seqno);
+
 /* Aborts other holders of the table, and keeps them out unless one is prepared. */
 extern void mgrepl_lock_table(Oid relid, LOCKMODE mode, mg_seqno seqno);
 

@@ -485,6 +485,7 @@ typedef struct MgRowChange
 	TupleTableSlot *unchanged;	/* put_row */
 	mg_key_strength lock;		/* of a row that is locked only, or more than its change may show */
 	bool		moved;			/* deleted here, because it goes to another partition */
+	bool		was_locked;		/* MG_ROW_WAS_LOCKED */
 	uint64		number;			/* of the new row */
 } MgRowChange;
 
@@ -496,7 +497,7 @@ put_change(const MgRowChange *change)
 	enlargeStringInfo(out, MG_ROW_HEAD_BYTES);
 	mg_store_u32((uint8 *) out->data + out->len, change->info->number);
 	out->data[out->len + 4] = (change->old != NULL ? MG_ROW_HAS_OLD : 0) | (change->new != NULL ? MG_ROW_HAS_NEW : 0) |
-		(change->moved ? MG_ROW_MOVED : 0) | change->lock << MG_ROW_STRENGTH_SHIFT;
+		(change->moved ? MG_ROW_MOVED : 0) | (change->was_locked ? MG_ROW_WAS_LOCKED : 0) | change->lock << MG_ROW_STRENGTH_SHIFT;
 	out->len += MG_ROW_HEAD_BYTES;
 	if (change->old != NULL)
 		put_row(change->info, change->old, true, NULL);
@@ -569,6 +570,13 @@ has_moved(TupleTableSlot *slot, HeapTuple tuple)
 	return TTS_IS_BUFFERTUPLE(slot) && HeapTupleHeaderIndicatesMovedPartitions(tuple->t_data);
 }
 
+/* An update keeps a stronger lock that its transaction had on the old version. */
+static bool
+is_locked_for_update(TupleTableSlot *slot, HeapTuple tuple)
+{
+	return TTS_IS_BUFFERTUPLE(slot) && (tuple->t_data->t_infomask2 & HEAP_KEYS_UPDATED) != 0;
+}
+
 static bool
 identity_changed(const MgRelInfo *info, Relation rel, TupleTableSlot *old, TupleTableSlot *new)
 {
@@ -601,7 +609,9 @@ capture_update(MgRelInfo *info, Relation rel, TriggerData *data)
 	mgrepl_unsent_check_change(data, own);
 
 	/* A key that is changed for the second time may be the old one again. */
-	if (mgrepl_keys_update(info->keys, rel, old, old_number, new, change.number) == MG_KEY_UPDATE && own)
+	if (mgrepl_keys_update(info->keys, rel, old, old_number, new, change.number) != MG_KEY_UPDATE)
+		change.was_locked = is_locked_for_update(old, data->tg_trigtuple);
+	else if (own)
 		change.lock = MG_KEY_UPDATE;
 	if (identity_changed(info, rel, old, new))
 		change.old = old;
@@ -786,7 +796,10 @@ mgrepl_capture_locked_row(Relation rel, TupleTableSlot *row, mg_key_strength str
 	/* Appliers must open the table, because a prepared transaction keeps its lock on the origin. */
 	bool		opens_table = strength == MG_KEY_KEY_SHARE && mgrepl_xact()->preparing;
 
-	if (mgrepl_keys_lock(info->keys, row, ++mgrepl_open.rows, strength) || may_be_undone || opens_table)
+	/* A change of an identical row has the same key, but does not hold this one. */
+	bool		counts_rows = info->n_identity == 0 && mgrepl_xact()->preparing;
+
+	if (mgrepl_keys_lock(info->keys, row, ++mgrepl_open.rows, strength) || may_be_undone || opens_table || counts_rows)
 		add_row(MG_EVENT_LOCK, &change, 0, NULL, NULL);
 }
 

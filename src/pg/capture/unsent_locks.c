@@ -14,34 +14,29 @@
 #include "tcop/utility.h"
 #include "utils/datum.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/rel.h"
 
 #include "pg/capture/unsent_locks.h"
 #include "pg/writeset/open_writeset.h"
+#include "pg/writeset/ready.h"
 
-#define PENDING_MAX		16
+/* A change is compared with so many of the latest locks.  A lock that it misses is sent, too. */
+#define RECENT_ROWS		16
 
-typedef struct PendingLock
-{
-	Oid			relid;
-	ItemPointerData tid;
-	LockTupleMode mode;
-	SubTransactionId by;
-} PendingLock;
-
+/* The memory is in TopTransactionContext. */
 static struct
 {
 	bool		noted;
 	bool		locked_table;	/* by LOCK TABLE */
-	int			n_pending;
-	PendingLock pending[PENDING_MAX];
+	MgUnsentRows pending;
+	uint32		capacity;		/* of pending.rows */
 }			unsent;
 
 void
 mgrepl_unsent_note(void)
 {
 	unsent.noted = true;
-	unsent.n_pending = 0;
 }
 
 /* ---- rows ---- */
@@ -49,25 +44,71 @@ mgrepl_unsent_note(void)
 void
 mgrepl_unsent_row_locked(Relation rel, ItemPointer tid, LockTupleMode mode)
 {
-	if (unsent.n_pending == PENDING_MAX)
-		mgrepl_unsent_note();
-	if (!unsent.noted)
-		unsent.pending[unsent.n_pending++] =
-			(PendingLock) {RelationGetRelid(rel), *tid, mode, GetCurrentSubTransactionId()};
+	MgUnsentRows *pending = &unsent.pending;
+
+	if (mgrepl_is_applier)
+		return;
+	if (pending->n == MG_UNSENT_ROWS_MAX)
+	{
+		MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
+
+		pending->tables = list_append_unique_oid(pending->tables, RelationGetRelid(rel));
+		MemoryContextSwitchTo(caller);
+		return;
+	}
+	if (pending->n == unsent.capacity)
+	{
+		uint32		capacity = Max(RECENT_ROWS, 2 * unsent.capacity);
+		Size		size = capacity * sizeof(MgUnsentRow);
+
+		pending->rows = pending->rows == NULL ? MemoryContextAlloc(TopTransactionContext, size) :
+			repalloc(pending->rows, size);
+		unsent.capacity = capacity;
+	}
+	pending->rows[pending->n++] = (MgUnsentRow) {
+		RelationGetRelid(rel), rel->rd_rel->relfilenode, *tid, mode, GetCurrentSubTransactionId()
+	};
 }
 
 /* A change in another subtransaction could be rolled back without the lock. */
 void
 mgrepl_unsent_row_sent(Relation rel, ItemPointer tid, LockTupleMode mode)
 {
-	for (int i = unsent.n_pending - 1; i >= 0; i--)
-	{
-		PendingLock *lock = &unsent.pending[i];
+	MgUnsentRows *pending = &unsent.pending;
+	uint32		first = pending->n - Min(pending->n, RECENT_ROWS);
 
-		if (lock->relid == RelationGetRelid(rel) && ItemPointerEquals(&lock->tid, tid) &&
-			lock->mode <= mode && lock->by == GetCurrentSubTransactionId())
-			*lock = unsent.pending[--unsent.n_pending];
+	for (uint32 next = pending->n; next > first; next--)
+	{
+		MgUnsentRow *lock = &pending->rows[next - 1];
+
+		if (lock->relid == RelationGetRelid(rel) && lock->file == rel->rd_rel->relfilenode &&
+			ItemPointerEquals(&lock->tid, tid) && lock->mode <= mode &&
+			lock->by == GetCurrentSubTransactionId())
+		{
+			memmove(lock, lock + 1, (pending->n - next) * sizeof(MgUnsentRow));
+			pending->n--;
+		}
 	}
+}
+
+MgUnsentRows
+mgrepl_unsent_take_rows(void)
+{
+	MgUnsentRows taken = unsent.pending;
+
+	unsent.pending = (MgUnsentRows) {0};
+	unsent.capacity = 0;
+	return taken;
+}
+
+/* The locks of this subtransaction and of those inside it are the last ones. */
+void
+mgrepl_unsent_roll_back(SubTransactionId from)
+{
+	MgUnsentRows *pending = &unsent.pending;
+
+	while (pending->n > 0 && pending->rows[pending->n - 1].by >= from)
+		pending->n--;
 }
 
 /* ---- foreign keys: appliers lock the referenced row for each new or changed reference ---- */
@@ -202,13 +243,12 @@ mgrepl_unsent_check_statement(Node *stmt)
 bool
 mgrepl_unsent_any(void)
 {
-	return unsent.noted || unsent.n_pending > 0 ||
+	return unsent.noted || unsent.pending.n > 0 ||
 		(unsent.locked_table && mgrepl_capture_has_statements());
 }
 
 void
 mgrepl_unsent_forget(void)
 {
-	unsent.noted = unsent.locked_table = false;
-	unsent.n_pending = 0;
+	memset(&unsent, 0, sizeof(unsent));
 }

@@ -18,9 +18,9 @@
  * has its key already (pg/capture/keys.h), and other nodes take it by themselves.  But they
  * would not find a row that was found by the session's settings, such as its time zone.
  *
- * Not seen, as they go through no LockRows node: the row that ON CONFLICT DO
- * UPDATE ... WHERE leaves alone, one whose BEFORE trigger prevents the change, and one
- * that does not match any more when it has been waited for.
+ * Some locks go through no LockRows node: that of the row that ON CONFLICT DO UPDATE ... WHERE
+ * leaves alone, of one whose BEFORE trigger prevents the change, and of one that no longer matches
+ * after a wait.  Only a transaction that is prepared sends them (pg/capture/unsent_locks.h).
  */
 #include "postgres.h"
 
@@ -45,6 +45,8 @@
 #include "core/writeset.h"
 #include "pg/capture/capture.h"
 #include "pg/capture/install.h"
+#include "pg/capture/keys.h"
+#include "pg/capture/relation.h"
 #include "pg/capture/unsent_locks.h"
 #include "pg/catalog/ddl_reach.h"
 #include "pg/conflict/beside_prepared.h"
@@ -52,8 +54,11 @@
 #include "pg/lock/locks.h"
 #include "pg/lock/row_locks.h"
 #include "pg/node/shmem.h"
+#include "pg/node/upgrade.h"
 #include "pg/patch/error_texts.h"
 #include "pg/patch/plan_nodes.h"
+#include "pg/submit/takeover.h"
+#include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
 
 #define ROWS_AT_FIRST	16
@@ -71,6 +76,7 @@ typedef struct MgLockedKey
 /* Not a tuple: PostgreSQL refuses to read one whose row type has been altered since it was formed. */
 typedef struct MgKeyCopy
 {
+	TransactionId xmin;			/* tells the locked version from a later one at its address */
 	Size		len;
 	char		columns[FLEXIBLE_ARRAY_MEMBER];	/* of each: its AttrNumber, and its value by datumSerialize() */
 } MgKeyCopy;
@@ -166,6 +172,14 @@ forget_rows(MgLockedTable *table, SubTransactionId from)
 	}
 }
 
+static TransactionId
+xmin_of(TupleTableSlot *row)
+{
+	bool		isnull;
+
+	return DatumGetTransactionId(slot_getsysattr(row, MinTransactionIdAttributeNumber, &isnull));
+}
+
 static MgKeyCopy *
 copy_key(MgLockedTable *table, Relation rel, ItemPointerData tid)
 {
@@ -173,6 +187,7 @@ copy_key(MgLockedTable *table, Relation rel, ItemPointerData tid)
 	TupleDesc	desc = RelationGetDescr(rel);
 	TupleTableSlot *row = table_slot_create(rel, NULL);
 	bool		by_content = mgrepl_row_locks_apply(rel) && !mgrepl_capture_finds_rows(rel);
+	TransactionId xmin = InvalidTransactionId;
 	Size		len = 0;
 	MgKeyCopy  *key;
 	char	   *at;
@@ -186,6 +201,7 @@ copy_key(MgLockedTable *table, Relation rel, ItemPointerData tid)
 	{
 		HeapTuple	flat = toast_flatten_tuple(ExecFetchSlotHeapTuple(row, false, NULL), desc);
 
+		xmin = xmin_of(row);
 		ExecForceStoreHeapTuple(flat, row, true);
 	}
 	table->has_partial_copies |= !by_content;
@@ -201,6 +217,7 @@ copy_key(MgLockedTable *table, Relation rel, ItemPointerData tid)
 		table->copied = bms_copy(columns);
 	table->has_copies = true;
 	key = palloc(offsetof(MgKeyCopy, columns) + len);
+	key->xmin = xmin;
 	key->len = len;
 	at = key->columns;
 	for (AttrNumber attnum = 1; attnum <= desc->natts; attnum++)
@@ -219,22 +236,19 @@ copy_key(MgLockedTable *table, Relation rel, ItemPointerData tid)
 	return key;
 }
 
-static void
-note_row(Relation rel, const ItemPointerData *tid, mg_key_strength strength)
+/* Makes room for another row.  Returns false if the table is locked as a whole instead. */
+static bool
+make_room(MgLockedTable *table)
 {
-	MgLockedTable *table = table_entry(RelationGetRelid(rel), rel->rd_rel->relfilenode);
-	MgLockedRow row = {*tid, strength, GetCurrentSubTransactionId()};
-
-	mgrepl_unsent_row_sent(rel, &row.tid, tuple_modes[strength]);
 	if (table->too_many_by != InvalidSubTransactionId)
-		return;
+		return false;
 	if (n_rows == MG_LOCKED_ROWS_MAX)
 	{
-		table->too_many_by = row.by;
+		table->too_many_by = GetCurrentSubTransactionId();
 		for (uint32 i = 0; i < table->n; i++)
 			table->too_many_by = Min(table->too_many_by, table->rows[i].by);
 		forget_rows(table, TopSubTransactionId);
-		return;
+		return false;
 	}
 	if (table->n == table->cap)
 	{
@@ -244,6 +258,18 @@ note_row(Relation rel, const ItemPointerData *tid, mg_key_strength strength)
 			repalloc(table->rows, cap * sizeof(MgLockedRow));
 		table->cap = cap;
 	}
+	return true;
+}
+
+static void
+note_row(Relation rel, const ItemPointerData *tid, mg_key_strength strength)
+{
+	MgLockedTable *table = table_entry(RelationGetRelid(rel), rel->rd_rel->relfilenode);
+	MgLockedRow row = {*tid, strength, GetCurrentSubTransactionId()};
+
+	mgrepl_unsent_row_sent(rel, &row.tid, tuple_modes[strength]);
+	if (!make_room(table))
+		return;
 	if (strength == MG_KEY_KEY_SHARE)
 		row.key = copy_key(table, rel, *tid);
 	table->rows[table->n++] = row;
@@ -353,6 +379,7 @@ mgrepl_locks_roll_back(SubTransactionId from)
 	HASH_SEQ_STATUS status;
 	MgLockedTable *table;
 
+	mgrepl_unsent_roll_back(from);
 	if (tables == NULL)
 		return;
 	hash_seq_init(&status, tables);
@@ -437,13 +464,134 @@ capture_rows(Relation rel, MgLockedTable *table)
 	ExecDropSingleTupleTableSlot(slot);
 }
 
+/* ---- at PREPARE TRANSACTION ---- */
+
+/* Adds the locks that no LockRows node has reported.  For KEY SHARE it is too late to copy the key. */
+static void
+note_unsent_rows(void)
+{
+	MgUnsentRows unsent = mgrepl_unsent_take_rows();
+	ListCell   *cell;
+
+	foreach(cell, unsent.tables)
+		table_entry(lfirst_oid(cell), InvalidOid)->too_many_by = GetCurrentSubTransactionId();
+	for (uint32 i = 0; i < unsent.n; i++)
+	{
+		const MgUnsentRow *row = &unsent.rows[i];
+		MgLockedTable *table = table_entry(row->relid, row->file);
+		mg_key_strength strength = MG_KEY_UPDATE;
+
+		while (tuple_modes[strength] != row->mode)
+			strength--;
+		if (strength == MG_KEY_KEY_SHARE)
+			mgrepl_unsent_note();
+		else if (make_room(table))
+		{
+			table->rows[table->n++] = (MgLockedRow) {row->tid, strength, row->by};
+			n_rows++;
+		}
+	}
+}
+
+/*
+ * Raises KEY SHARE to SHARE, on the row's newest version.  Otherwise an update of one of several
+ * identical rows would take the lock along on some nodes only.  Returns false if VACUUM has removed
+ * the way to that version.
+ */
+static bool
+share_newest(Relation rel, MgLockedRow *row, TupleTableSlot *locked)
+{
+	TupleTableSlot *newest;
+	TM_FailureData failure;
+	TM_Result	result;
+
+	if (!table_tuple_fetch_row_version(rel, &row->tid, SnapshotAny, locked) ||
+		xmin_of(locked) != row->key->xmin)
+		return false;
+	newest = table_slot_create(rel, NULL);
+	result = table_tuple_lock(rel, &row->tid, GetActiveSnapshot(), newest, GetCurrentCommandId(true),
+							  LockTupleShare, LockWaitBlock, TUPLE_LOCK_FLAG_FIND_LAST_VERSION,
+							  &failure);
+	mgrepl_takeover_leave();
+	if (result == TM_Ok)
+		row->tid = newest->tts_tid;
+	row->strength = MG_KEY_SHARE;
+	row->key = NULL;
+	ExecDropSingleTupleTableSlot(newest);
+
+	/* In the last two cases, the transaction has changed the row itself. */
+	return result == TM_Ok || result == TM_SelfModified || result == TM_Invisible;
+}
+
+/* Must the writeset name this lock?  If appliers cannot repeat it exactly, one of them prepares. */
+static bool
+needs_event(Relation rel, MgLockedRow *row, TupleTableSlot *slot)
+{
+	MgRelKeys  *keys = mgrepl_relation_get(rel)->keys;
+	bool		is_newest;
+
+	if (!table_tuple_fetch_row_version(rel, &row->tid, SnapshotAny, slot))
+		return false;
+	is_newest = table_tuple_satisfies_snapshot(rel, slot, SnapshotSelf);
+	if (is_newest && !TransactionIdIsCurrentTransactionId(xmin_of(slot)))
+	{
+		/* Appliers choose which of several identical rows prepared transactions share. */
+		if (row->strength == MG_KEY_SHARE)
+			mgrepl_unsent_note();
+		return true;
+	}
+
+	/* A change holds the row.  Only FOR UPDATE can add to that, by blocking foreign key checks. */
+	if (row->strength != MG_KEY_UPDATE || mgrepl_keys_count(keys) == 0)
+		return false;
+	if (!is_newest)
+	{
+		/* The change repeats the lock (MG_ROW_WAS_LOCKED), but lacks its keys. */
+		(void) mgrepl_keys_lock(keys, slot, ++mgrepl_open.rows, row->strength);
+		return false;
+	}
+	mgrepl_unsent_note();
+	return !mgrepl_keys_locked_by_content(keys, slot);
+}
+
+/*
+ * For a table without a key.  Appliers lock another one of several identical rows for each event
+ * (decision 0123), so this leaves only the rows that need one.  Returns false if the table must be
+ * locked instead.
+ */
+static bool
+select_prepared_rows(Relation rel, MgLockedTable *table)
+{
+	TupleTableSlot *slot = table_slot_create(rel, NULL);
+	BlockNumber blocks = RelationGetNumberOfBlocks(rel);
+	bool		is_complete = true;
+	uint32		n = 0;
+
+	for (uint32 i = 0; i < table->n && is_complete; i++)
+	{
+		MgLockedRow row = table->rows[i];
+
+		CHECK_FOR_INTERRUPTS();
+		if (ItemPointerGetBlockNumber(&row.tid) >= blocks)
+			continue;			/* the transaction has emptied the table */
+		if (row.key != NULL)
+			is_complete = share_newest(rel, &row, slot);
+		if (is_complete && needs_event(rel, &row, slot))
+			table->rows[n++] = row;
+	}
+	n_rows -= table->n - n;
+	table->n = n;
+	ExecDropSingleTupleTableSlot(slot);
+	return is_complete;
+}
+
 /* Nobody else can have changed a row under these locks, except under KEY SHARE. */
 static bool
 has_changed_all(Relation rel, MgLockedTable *table)
 {
 	TupleTableSlot *slot = table_slot_create(rel, NULL);
 	BlockNumber blocks = RelationGetNumberOfBlocks(rel);
-	bool		all = table->key.file == rel->rd_rel->relfilenode;
+	bool		all = true;
 
 	for (MgLockedRow *row = table->rows; row < table->rows + table->n && all; row++)
 		all = row->key == NULL && ItemPointerGetBlockNumber(&row->tid) < blocks &&
@@ -452,16 +600,26 @@ has_changed_all(Relation rel, MgLockedTable *table)
 	return all;
 }
 
+/* ---- tables ---- */
+
 /*
- * For a table without a key.  A prepared transaction could hold the one of several identical rows
- * that a later writeset chooses.
+ * For a table without a key.  Returns false if the table must be locked instead of the rows.  An
+ * applier of release 1.6 could choose the one of several identical rows that a prepared transaction
+ * has locked, so beside it only changes can hold rows.
  */
 static bool
-may_lock_by_content(Relation rel, MgLockedTable *table, bool is_prepared)
+lock_by_content(Relation rel, MgLockedTable *table, bool is_prepared)
 {
-	return mgrepl_row_locks_apply(rel) && !table->has_partial_copies &&
-		(!is_prepared ||
-		 (bms_is_empty(RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY)) && has_changed_all(rel, table)));
+	if (!mgrepl_row_locks_apply(rel) || table->has_partial_copies)
+		return false;
+	if (!is_prepared)
+		return true;
+	if (mgrepl_upgrade_is_complete())
+		return select_prepared_rows(rel, table);
+	if (!bms_is_empty(RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY)) || !has_changed_all(rel, table))
+		return false;
+	forget_rows(table, TopSubTransactionId);
+	return true;
 }
 
 /* Appliers let readers in.  A transaction that is to be prepared needs the same mode. */
@@ -491,22 +649,22 @@ capture_table(MgLockedTable *table, bool is_prepared)
 		capture_table_lock(rel, table, mode, is_prepared);
 	else if (mgrepl_locks_may_travel(rel) && mgrepl_capture_is_installed(rel))
 	{
-		bool		by_content = table->n > 0 && !mgrepl_capture_finds_rows(rel);
-
-		whole |= by_content && !may_lock_by_content(rel, table, is_prepared);
-
 		/* The rows have other places now.  CLUSTER does that without a word to other nodes. */
 		whole |= table->n > 0 && table->key.file != rel->rd_rel->relfilenode;
 
 		/* A unique index that was made since may name the rows now. */
 		whole |= table->n > 0 && table->has_copies && !bms_is_subset(RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY), table->copied);
+		if (!whole && table->n > 0 && !mgrepl_capture_finds_rows(rel))
+			whole = !lock_by_content(rel, table, is_prepared);
 		if (is_prepared && !whole && table->n > 0 && !mgrepl_beside_prepared_is_locked(table->key.relid, RowExclusiveLock))
 			LockRelation(rel, RowExclusiveLock);	/* as its applier will (pg/apply/table.c) */
 		if (whole || mode != NoLock)
 			capture_table_lock(rel, table, whole ? Max(mode, MODE_FOR_ROWS) : mode, is_prepared);
-		if (!whole && table->n > 0 && !(by_content && is_prepared))	/* else its changes hold the rows */
+		if (!whole && table->n > 0)
 			capture_rows(rel, table);
 	}
+	else if (whole || table->n > 0)
+		mgrepl_unsent_note();	/* other nodes do not have these rows */
 	relation_close(rel, NoLock);
 }
 
@@ -516,6 +674,8 @@ mgrepl_locks_capture(bool is_prepared)
 	HASH_SEQ_STATUS status;
 	MgLockedTable *table;
 
+	if (is_prepared)
+		note_unsent_rows();
 	if (tables == NULL)
 		return;
 	mgrepl_capture_locks_begin();

@@ -68,7 +68,10 @@ mgrepl_locks_may_travel(Relation rel)
 /* This subtransaction is rolled back, with those inside of it.  Neither fails nor allocates. */
 extern void mgrepl_locks_roll_back(SubTransactionId from);
 
-/* At COMMIT, before the writeset is closed: the locks go into it.  For one that is to be prepared it may wait for a table's. */
+/*
+ * At COMMIT, before the writeset is closed: the locks go into it.  A transaction that is to be
+ * prepared may wait for a table, or for a row without a key that it has locked FOR KEY SHARE.
+ */
 extern void mgrepl_locks_capture(bool is_prepared);
 
 /* After that: the modes above ROW EXCLUSIVE in which appliers will lock this table. */

@@ -22,6 +22,7 @@ my $c = MgCluster->new(
 CREATE TABLE t (id int PRIMARY KEY, v int NOT NULL DEFAULT 0);
 CREATE TABLE child (t int REFERENCES t);
 CREATE TABLE keyless (v int);
+CREATE VIEW nothing AS SELECT;
 INSERT INTO t SELECT generate_series(1, 9);
 INSERT INTO keyless VALUES (0)});
 my ($holder, $other) = map { $c->session(1) } 1, 2;
@@ -97,14 +98,14 @@ for my $n (1, 2)
 
 # ---- between the origin's rollback and its applier ----
 
-# Prepares with the origin's appliers paused, and meanwhile rolls back $other.  A row lock that is
-# not in the writeset makes an applier take over.
+# Prepares with the origin's appliers paused, and meanwhile rolls back $other.  Appliers do not
+# repeat the lock of a view, so one of them takes over.
 sub roll_back_other_in_between
 {
 	my $origin  = $holder->pid;
 	my $delayed = "$pid{1}, " . $other->pid;
 
-	must($holder, 'INSERT INTO t VALUES (9) ON CONFLICT (id) DO UPDATE SET v = 0 WHERE false');
+	must($holder, 'LOCK nothing');
 	$c->settle;
 	$c->pause_appliers(1);
 	$holder->start(q{PREPARE TRANSACTION 'p'});
@@ -180,9 +181,9 @@ for my $case (
 	[ session => q{DROP TABLE two; ALTER TABLE c RENAME TO d; COMMENT ON TABLE p IS 'p'} ],
 	[ session => 'CREATE VIEW w AS TABLE c; GRANT SELECT ON p TO PUBLIC; CREATE SEQUENCE q; CREATE SCHEMA z' ],
 	[ session => 'CREATE TRIGGER same BEFORE UPDATE ON c EXECUTE FUNCTION suppress_redundant_updates_trigger()' ],
-	[ applier => "$upsert WHERE false" ],
-	[ applier => 'UPDATE p SET v = v' ],
-	[ applier => 'UPDATE p SET u = u, v = 1' ],
+	[ session => "$upsert WHERE false" ],
+	[ session => 'UPDATE p SET v = v' ],
+	[ session => 'UPDATE p SET u = u, v = 1' ],
 	[ applier => 'UPDATE c SET v = 1; UPDATE c SET v = 2' ],
 	[ applier => 'UPDATE c SET n = 1.0' ],
 	[ applier => 'INSERT INTO c (p) VALUES (2); DELETE FROM c' ],
