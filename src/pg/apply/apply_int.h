@@ -5,6 +5,7 @@
  *	 pg/apply/trx.c     the present transaction, and as which owner the process works
  *	 pg/apply/table.c   what a table is, opening and closing it
  *	 pg/apply/find.c    finding and locking a row, getting others out of the way
+ *	 pg/apply/holders.c who has locked a row
  *	 pg/apply/content.c finding a row that has no key
  *	 pg/apply/index.c   entries in indexes, uniqueness
  *	 pg/apply/fk.c      locks on referenced rows
@@ -19,6 +20,7 @@
 #include "postgres.h"
 
 #include "access/genam.h"
+#include "access/multixact.h"
 #include "access/skey.h"
 #include "access/tableam.h"
 #include "executor/tuptable.h"
@@ -310,15 +312,10 @@ extern MgOpenTable *mgrepl_table_again(MgTable *table, Oid relid);
 extern void mgrepl_table_close(MgOpenTable *t);
 extern void mgrepl_tables_close_all(void);
 
-/* ---- pg/apply/find.c ---- */
-typedef enum MgLockResult
-{
-	MG_LOCK_OK,
-	MG_LOCK_CHANGED,			/* by somebody else: look again, with a newer snapshot */
-	MG_LOCK_OWN					/* by the writeset that is being applied */
-} MgLockResult;
+/* ---- pg/apply/holders.c ---- */
 
-extern MgLockResult mgrepl_lock_result(TM_Result result);
+/* How the transaction in a row's xmax holds the row, if that is no multixact. */
+extern MultiXactStatus mgrepl_single_xmax_status(uint16 infomask, uint16 infomask2);
 
 /* Nobody had locked or changed the row when it was found. */
 extern bool mgrepl_row_is_free(TupleTableSlot *slot);
@@ -331,6 +328,16 @@ extern bool mgrepl_row_is_free(TupleTableSlot *slot);
 #define MG_HELD_BY_ANY				(-1)	/* for a search */
 
 extern int	mgrepl_row_holders(TupleTableSlot *slot);
+
+/* ---- pg/apply/find.c ---- */
+typedef enum MgLockResult
+{
+	MG_LOCK_OK,
+	MG_LOCK_CHANGED,			/* by somebody else: look again, with a newer snapshot */
+	MG_LOCK_OWN					/* by the writeset that is being applied */
+} MgLockResult;
+
+extern MgLockResult mgrepl_lock_result(TM_Result result);
 
 extern MgLockResult mgrepl_lock_row(Relation rel, ItemPointerData tid, TupleTableSlot *scratch,
 									LockTupleMode mode, uint8 flags, mg_seqno seqno);

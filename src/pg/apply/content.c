@@ -133,8 +133,12 @@ holders_of(MgOpenTable *t)
 static bool
 is_uncommitted(MgOpenTable *t)
 {
-	return t->content.prepares && TTS_IS_BUFFERTUPLE(t->local_slot) &&
-		TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetRawXmin(ExecFetchSlotHeapTuple(t->local_slot, false, NULL)->t_data));
+	HeapTuple	tuple;
+
+	if (!t->content.prepares || !TTS_IS_BUFFERTUPLE(t->local_slot))
+		return false;
+	tuple = ExecFetchSlotHeapTuple(t->local_slot, false, NULL);
+	return TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetRawXmin(tuple->t_data));
 }
 
 static bool
