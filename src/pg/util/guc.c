@@ -87,6 +87,7 @@ int			mgrepl_ddl_wait_timeout_ms = 60000;
 int			mgrepl_ddl_idle_timeout_ms = 10000;
 int			mgrepl_deferrable_timeout_ms = 60000;
 int			mgrepl_lock_idle_timeout_ms = 300000;
+int			mgrepl_lock_memory_bytes = 256 * 1024 * 1024;
 int			mgrepl_stall_timeout_ms = 10000;
 int			mgrepl_verify_interval_s = 3600;
 int			mgrepl_verify_rate = 1;
@@ -711,6 +712,11 @@ define_cluster(void)
 							"0 reports the conflict (SQLSTATE 40001) immediately. Transaction blocks must always be retried by the client.",
 							&mgrepl_retry_autocommit, 1000, 0, INT_MAX,
 							PGC_USERSET, 0, NULL, NULL, NULL);
+	DefineCustomIntVariable("mgrepl.lock_memory",
+							"Memory for the cluster-wide row locks of this node, at 256 bytes for each lock.",
+							"Beyond this size, a large transaction locks all rows of a table, in the strength of its row locks.",
+							&mgrepl_lock_memory_bytes, 256 * 1024 * 1024, 0, INT_MAX,
+							PGC_SUSET, GUC_UNIT_BYTE, NULL, NULL, NULL);
 	DefineCustomIntVariable("mgrepl.ddl_wait_timeout",
 							"Maximum time that a write waits for DDL on another node, or transparent DDL for readers there; 0 means no limit.",
 							"On timeout, the statement fails. lock_timeout also limits this wait.",

@@ -63,6 +63,7 @@ extern int	mgrepl_mode;		/* mgrepl.mode: MgMode */
 extern bool mgrepl_cluster_locks;	/* mgrepl.cluster_locks */
 extern bool mgrepl_local_functions; /* mgrepl.local_functions: a function of a temporary type may be in any schema */
 extern int	mgrepl_lock_idle_timeout_ms;	/* mgrepl.lock_idle_timeout: the same for who has only locked something (pg/lock/cluster_locks.h) */
+extern int	mgrepl_lock_memory_bytes;	/* mgrepl.lock_memory (pg/node/lock_budget.h) */
 extern int	mgrepl_verify_interval_s;	/* mgrepl.verify_interval; 0: no background passes */
 extern int	mgrepl_verify_rate;			/* mgrepl.verify_rate, in percent */
 extern int	mgrepl_stall_timeout_ms;	/* mgrepl.stall_timeout: how long either may wait for a node that stalls (pg/conflict/standstill.h), 0 none */
