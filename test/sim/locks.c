@@ -70,11 +70,10 @@ struct sim_locks
 	struct
 	{
 		witness		by;
-		uint8_t		mode;
-		bool		is_escalation;
+		mg_lock_op	lock;
 		bool		may_have_waited;
 		mg_seqno	seqno;
-	}			released[KEYS];
+	}			released[KEYS];	/* by name_of() */
 	mg_seqno	written[KEYS];	/* the last unlocked write that has passed */
 	int			n_suspicions;
 	struct
@@ -112,6 +111,30 @@ choose_row(world *w, int host)
 
 /* ---- checks ---- */
 
+/* A narrow escalation has a name of its own, between those of its table and of the first row. */
+static uint64_t
+name_of(const mg_lock_op *lock)
+{
+	return lock->key + mg_lock_is_narrow_escalation(lock);
+}
+
+/* Returns the strengths in which the lock holds one row or all rows of its table, or 0. */
+static uint16_t
+strengths_of(const mg_lock_op *lock)
+{
+	if (mg_lock_is_narrow_escalation(lock))
+		return (uint16_t) lock->prefix;
+	return lock->kind == MG_LOCK_ROW ? mg_lock_strength_of(lock) : 0;
+}
+
+static bool
+locks_conflict(const mg_lock_op *a, const mg_lock_op *b)
+{
+	if (mg_lock_is_narrow_escalation(a) || mg_lock_is_narrow_escalation(b))
+		return a->table == b->table && mg_lock_strengths_conflict(strengths_of(a), strengths_of(b));
+	return a->key == b->key && mg_lock_modes_conflict(a->mode, b->mode);
+}
+
 static bool
 is_excused(const world *w, witness x)
 {
@@ -148,7 +171,7 @@ check_holder(world *w, witness taker, const mg_lock_op *lock, int host, const se
 {
 	for (int k = 0; k < s->n_granted; k++)
 	{
-		if (s->locks[k].key != lock->key || !mg_lock_modes_conflict(s->locks[k].mode, lock->mode))
+		if (!locks_conflict(&s->locks[k], lock))
 			continue;
 
 		/* A holder that has made a later request may wait for the taker. */
@@ -186,12 +209,18 @@ note_passing(world *w, const session *taker, const mg_lock_op *lock)
 static void
 check_written(world *w, int host, const session *s, int k)
 {
-	mg_seqno	seqno = w->locks->written[s->locks[k].key];
+	const mg_lock_op *lock = &s->locks[k];
+	uint64_t	last = lock->key + (mg_lock_is_narrow_escalation(lock) ? KEY_STEP * ROWS : 0);
 	witness		holder = {host, s->resets[k]};
 
-	if (seqno > s->after[k] && w->sum.forks == 0 && w->sum.bootstraps_forced == 0 &&
-		w->trx[w->history[seqno].e.trx_id].host != host)
-		suspect(w, holder, holder, "hold a row, but miss an unlocked write of it");
+	for (uint64_t key = lock->key; key <= last; key += KEY_STEP)
+	{
+		mg_seqno	seqno = w->locks->written[key];
+
+		if (seqno > s->after[k] && w->sum.forks == 0 && w->sum.bootstraps_forced == 0 &&
+			w->trx[w->history[seqno].e.trx_id].host != host)
+			suspect(w, holder, holder, "hold a row, but miss an unlocked write of it");
+	}
 }
 
 uint32_t
@@ -223,6 +252,20 @@ locks_check_unlocked(world *w, mg_seqno seqno)
 				check_written(w, i, &w->locks->hosts[i].sessions[n], k);
 }
 
+/* A grant must cover the commits of the last holder of this name, if the two locks conflict. */
+static void
+check_released(world *w, witness taker, const mg_lock_op *lock, mg_seqno after, uint64_t name)
+{
+	const mg_lock_op *earlier = &w->locks->released[name].lock;
+	witness		last = w->locks->released[name].by;
+	bool		may_pass = w->locks->released[name].may_have_waited &&
+		(mg_lock_is_escalation(earlier) || mg_lock_is_escalation(lock));
+
+	if (last.host != taker.host && !may_pass && after < w->locks->released[name].seqno &&
+		locks_conflict(earlier, lock))
+		suspect(w, taker, last, "pass a lock on without the commits under it");
+}
+
 static void
 take_grant(world *w, int host, session *s, mg_seqno after)
 {
@@ -230,9 +273,6 @@ take_grant(world *w, int host, session *s, mg_seqno after)
 	{
 		const mg_lock_op *lock = &s->locks[s->n_granted];
 		witness		taker = {host, s->resets[s->n_granted]};
-		witness		last = w->locks->released[lock->key].by;
-		bool		may_pass = w->locks->released[lock->key].may_have_waited &&
-			(w->locks->released[lock->key].is_escalation || mg_lock_is_escalation(lock));
 
 		s->after[s->n_granted] = after;
 		check_written(w, host, s, s->n_granted);
@@ -240,9 +280,11 @@ take_grant(world *w, int host, session *s, mg_seqno after)
 		for (int other = 0; other < w->n; other++)
 			for (int k = 0; other != host && k < SESSIONS; k++)
 				check_holder(w, taker, lock, other, &w->locks->hosts[other].sessions[k]);
-		if (last.host != host && !may_pass && after < w->locks->released[lock->key].seqno &&
-			mg_lock_modes_conflict(w->locks->released[lock->key].mode, lock->mode))
-			suspect(w, taker, last, "pass a lock on without the commits under it");
+		check_released(w, taker, lock, after, name_of(lock));
+		if (lock->kind == MG_LOCK_ROW && lock->table != MG_LOCK_DEFINITIONS)
+			check_released(w, taker, lock, after, lock->table + 1);
+		for (uint64_t row = 1; mg_lock_is_narrow_escalation(lock) && row <= ROWS; row++)
+			check_released(w, taker, lock, after, lock->table + KEY_STEP * row);
 	}
 }
 
@@ -270,11 +312,12 @@ release_from(world *w, int host, session *s, int first)
 		return;
 	for (int k = first; k < s->n_granted && h->running && h->node != NULL; k++)
 	{
-		w->locks->released[s->locks[k].key].by = (witness) {host, s->resets[k]};
-		w->locks->released[s->locks[k].key].mode = s->locks[k].mode;
-		w->locks->released[s->locks[k].key].is_escalation = mg_lock_is_escalation(&s->locks[k]);
-		w->locks->released[s->locks[k].key].may_have_waited = s->tag > s->locks[k].tag;
-		w->locks->released[s->locks[k].key].seqno = mg_node_delivered(h->node);
+		uint64_t	name = name_of(&s->locks[k]);
+
+		w->locks->released[name].by = (witness) {host, s->resets[k]};
+		w->locks->released[name].lock = s->locks[k];
+		w->locks->released[name].may_have_waited = s->tag > s->locks[k].tag;
+		w->locks->released[name].seqno = mg_node_delivered(h->node);
 	}
 
 	/* The leader never learns of claims that the provider has not taken. */
@@ -296,8 +339,7 @@ is_used_here(const lock_host *x, const mg_lock_op *lock)
 {
 	for (const session *s = x->sessions; s < x->sessions + SESSIONS; s++)
 		for (int k = 0; k < s->n; k++)
-			if (s->locks[k].key == lock->key &&
-				mg_lock_modes_conflict(s->locks[k].mode, lock->mode))
+			if (locks_conflict(&s->locks[k], lock))
 				return true;
 	return false;
 }
@@ -343,7 +385,14 @@ choose_locks(world *w, int host, mg_lock_op *locks)
 	row.mode = row_modes[rnd(w, sizeof(row_modes))];
 	row.flags = nowait;
 	if (row.mode == MG_LOCK_ACCESS_EXCLUSIVE && percent(w, 50))
-		row.flags |= MG_LOCK_NEW;
+		row.flags |= MG_LOCK_NEW | MG_LOCK_ADDS;
+	if (percent(w, 4))
+	{
+		locks[0].mode = MG_LOCK_EXCLUSIVE;
+		locks[0].flags = MG_LOCK_SOFT | nowait;
+		locks[0].prefix = mg_lock_strength_of(&row);
+		return 1;
+	}
 	locks[1] = row;
 	return 2;
 }

@@ -201,6 +201,104 @@ one_of_two_escalations_is_refused(void **state)
 }
 
 static void
+escalate_in(fixture *f, int member, uint16_t strength)
+{
+	f->answers[member][0].type = 0;
+	say(f, member, (mg_lock_op) {
+		.type = MG_LOCK_ACQUIRE,.kind = MG_LOCK_TABLE,.mode = MG_LOCK_EXCLUSIVE,
+			.flags = MG_LOCK_SOFT | MG_LOCK_LAST,.prefix = strength,.tag = ++f->tag,
+			.key = TABLE,.table = TABLE
+	});
+	for (int other = 0; other < MEMBERS; other++)
+		answer_probe(f, other);
+}
+
+static void
+open_table(fixture *f, int member)
+{
+	ask(f, member, 0, MG_LOCK_TABLE, TABLE, MG_LOCK_ROW_EXCLUSIVE, 0);
+	assert_int_equal(f->answers[member][0].type, MG_LOCK_GRANT);
+}
+
+/* Whichever comes first, a row and an escalation conflict as two locks on one row would. */
+static void
+an_escalation_conflicts_only_in_its_strength(void **state)
+{
+	static const struct
+	{
+		mg_lock_op	row;
+		const char *conflicts;
+	}			kinds[] = {
+		{{.mode = MG_LOCK_ROW_SHARE}, "...xx."},
+		{{.mode = MG_LOCK_SHARE}, "..xxx."},
+		{{.mode = MG_LOCK_SHARE_ROW_EXCLUSIVE}, ".xxxx."},
+		{{.mode = MG_LOCK_EXCLUSIVE}, "xxxxx."},
+		{{.mode = MG_LOCK_ACCESS_EXCLUSIVE}, "xxxxx."},
+		{{.mode = MG_LOCK_ACCESS_EXCLUSIVE,.flags = MG_LOCK_ADDS}, ".....x"},
+	};
+	const int	n = sizeof(kinds) / sizeof(kinds[0]);
+	fixture    *f = *state;
+	uint64_t	key = 1000;
+
+	for (int i = 0; i < 2 * n * n; i++)
+	{
+		const mg_lock_op *row = &kinds[i % n].row;
+		int			first = i / (n * n);	/* member 0 escalates, member 1 locks a row */
+		bool		conflicts = kinds[i / n % n].conflicts[i % n] == 'x';
+
+		open_table(f, 0);
+		open_table(f, 1);
+		if (first == 1)
+			ask(f, 1, 0, MG_LOCK_ROW, key++, row->mode, row->flags);
+		escalate_in(f, 0, mg_lock_strength_of(&kinds[i / n % n].row));
+		if (first == 0)
+			ask(f, 1, 0, MG_LOCK_ROW, key++, row->mode, row->flags | MG_LOCK_NOWAIT);
+		assert_int_equal(f->answers[first][0].type, MG_LOCK_GRANT);
+		assert_int_equal(f->answers[1 - first][0].type, conflicts ? 0 : MG_LOCK_GRANT);
+		release(f, first, 0, (mg_seqno) i + 1);
+		assert_int_equal(f->answers[1 - first][0].type, MG_LOCK_GRANT);
+		assert_true(!conflicts || f->answers[1 - first][0].value == (mg_seqno) i + 1);
+		release(f, 1 - first, 0, 0);
+	}
+}
+
+static void
+a_row_passes_an_escalation_whose_owner_waits_for_it(void **state)
+{
+	fixture    *f = *state;
+
+	ask(f, 1, 0, MG_LOCK_ADVISORY, 1, MG_LOCK_EXCLUSIVE, 0);
+	open_table(f, 0);
+	open_table(f, 1);
+	escalate_in(f, 0, 1 << MG_LOCK_EXCLUSIVE);
+	ask_row(f, 1, 0, 1);
+	assert_int_equal(f->answers[1][0].type, 0);
+	ask(f, 0, 0, MG_LOCK_ADVISORY, 1, MG_LOCK_EXCLUSIVE, 0);
+	say(f, 0, (mg_lock_op) {.type = MG_LOCK_CHECK});
+	assert_int_equal(f->answers[1][0].type, MG_LOCK_GRANT);
+}
+
+static void
+one_of_two_narrow_escalations_goes_on_with_rows(void **state)
+{
+	fixture    *f = *state;
+
+	for (int member = 0; member < 2; member++)
+	{
+		open_table(f, member);
+		ask_row(f, member, 0, 1 + (uint64_t) member);
+	}
+	escalate_in(f, 0, 1 << MG_LOCK_EXCLUSIVE);
+	escalate_in(f, 1, 1 << MG_LOCK_EXCLUSIVE);
+	assert_int_equal(f->answers[0][0].value, MG_LOCK_BUSY);
+	ask_row(f, 0, 0, 3);
+	assert_int_equal(f->answers[0][0].type, MG_LOCK_GRANT);
+	assert_int_equal(f->answers[1][0].type, 0);
+	release(f, 0, 0, 0);
+	assert_int_equal(f->answers[1][0].type, MG_LOCK_GRANT);
+}
+
+static void
 one_round_of_probes_serves_many_strong_locks(void **state)
 {
 	fixture    *f = *state;
@@ -388,7 +486,7 @@ a_lossy_channel_delivers_once_and_in_order(void **state)
 			mg_lock_channel_put(&a, &(mg_lock_op) {.type = MG_LOCK_CHECK,.tag = ++sent});
 		(void) transmit(&b, &a, now_us);
 	}
-	for (uint32_t n = 0; n <= 2 * MG_LOCKS_MAX; n++)
+	for (uint32_t n = 0; n <= MG_LOCK_QUEUE_MAX; n++)
 		mg_lock_channel_put(&a, &(mg_lock_op) {.type = MG_LOCK_CHECK});
 	assert_true(a.overflown);
 	mg_lock_channel_reset(&a, 0);
@@ -406,6 +504,9 @@ main(void)
 		WITH_TABLE(a_release_on_its_way_prevents_a_denial),
 		WITH_TABLE(an_escalation_has_no_victim),
 		WITH_TABLE(one_of_two_escalations_is_refused),
+		WITH_TABLE(an_escalation_conflicts_only_in_its_strength),
+		WITH_TABLE(a_row_passes_an_escalation_whose_owner_waits_for_it),
+		WITH_TABLE(one_of_two_narrow_escalations_goes_on_with_rows),
 		WITH_TABLE(one_round_of_probes_serves_many_strong_locks),
 		WITH_TABLE(a_strong_lock_waits_for_all_claims),
 		WITH_TABLE(a_barrier_waits_only_for_earlier_holders),

@@ -141,6 +141,62 @@ a_waiter_gets_its_lock_if_the_link_returns_at_once(void **state)
 	world_free(w);
 }
 
+/* Sends the locks on these rows, which are a request or a part of one. */
+static void
+request_rows(world *w, int i, uint32_t first, uint32_t last, bool is_complete)
+{
+	mg_buf		bytes = {0};
+
+	for (uint64_t row = first; row <= last; row++)
+		mg_lock_op_encode(&bytes, &(mg_lock_op) {
+			.type = MG_LOCK_ACQUIRE,.kind = MG_LOCK_ROW,.mode = MG_LOCK_EXCLUSIVE,
+				.flags = row == last && is_complete ? MG_LOCK_LAST : 0,
+				.table = 4,.key = 4 + 4 * row,.tag = row
+		});
+	feed(w, i, &(mg_input) {.type = MG_IN_LOCKS,.bytes = bytes.data,.len = bytes.len});
+	run_effects(w, i);
+	mg_buf_free(&bytes);
+}
+
+/* The member's session begins between the two parts. */
+static void
+a_request_in_parts_is_sent_once(void **state)
+{
+	world	   *w = three_members(seed_of_run());
+	const mg_lock_channel *channel = &w->h[HOLDER].node->locks.channel;
+
+	(void) state;
+	settle(w, w->n);
+	request_rows(w, HOLDER, 1, 100, false);
+	serve(w, SECOND / 2);
+	assert_false(holds(w, HOLDER));
+	request_rows(w, HOLDER, 101, 200, true);
+	serve(w, SECOND / 2);
+	assert_true(holds(w, HOLDER));
+	assert_int_equal(channel->sent, 200 + 1);	/* and SYNCED */
+	world_free(w);
+}
+
+/* Release 1.6 would end the session of a member with so many locks. */
+static void
+the_old_limit_applies_only_beside_release_1_6(void **state)
+{
+	(void) state;
+	for (int is_old = 0; is_old <= 1; is_old++)
+	{
+		world	   *w = three_members(seed_of_run());
+
+		w->h[LEADER].flipped_flags = is_old ? MG_FRAME_BEFORE_1_7 : 0;
+		settle(w, w->n);
+		request(w, HOLDER, MG_LOCK_ROW);
+		request_rows(w, HOLDER, 2, MG_LOCKS_MAX_1_6, true);
+		assert_int_equal(w->h[HOLDER].node->locks.n_locks, is_old ? 1 : MG_LOCKS_MAX_1_6);
+		send_op(w, HOLDER, (mg_lock_op) {.type = MG_LOCK_RELEASE,.tag = 2});
+		assert_in_range(w->h[HOLDER].node->locks.own[0].ops.cap, 1, 1024);
+		world_free(w);
+	}
+}
+
 int
 main(void)
 {
@@ -150,6 +206,8 @@ main(void)
 		cmocka_unit_test(a_grant_covers_a_writeset_that_flow_control_delays),
 		cmocka_unit_test(a_crashed_waiter_gets_no_advisory_lock),
 		cmocka_unit_test(a_waiter_gets_its_lock_if_the_link_returns_at_once),
+		cmocka_unit_test(a_request_in_parts_is_sent_once),
+		cmocka_unit_test(the_old_limit_applies_only_beside_release_1_6),
 	};
 
 	cmocka_set_test_filter(getenv("MG_TEST"));

@@ -3,7 +3,6 @@
  */
 #include "core/lock/channel.h"
 
-#define QUEUE_MAX			(2 * MG_LOCKS_MAX)	/* room for a member's claims, and as many more */
 #define WINDOW				16384
 #define ACK_EVERY			(WINDOW / 8)
 #define REPEAT_HEARTBEATS	3	/* an acknowledgement can wait for one */
@@ -31,10 +30,16 @@ mg_lock_channel_reset(mg_lock_channel *c, uint64_t session)
 void
 mg_lock_channel_put(mg_lock_channel *c, const mg_lock_op *op)
 {
-	if (c->out.n - c->head >= QUEUE_MAX)
+	if (c->out.n - c->head >= MG_LOCK_QUEUE_MAX + c->n_claims)
 		c->overflown = true;
 	if (c->session != 0 && !c->overflown)
 		mg_lock_ops_add(&c->out, op);
+}
+
+bool
+mg_lock_channel_has_unsent(const mg_lock_channel *c)
+{
+	return c->sent < window_end(c);
 }
 
 bool
@@ -42,13 +47,15 @@ mg_lock_channel_is_due(mg_lock_channel *c, int64_t now_us, int64_t heartbeat_us)
 {
 	if (c->sent > c->acked && now_us - c->moved_us >= REPEAT_HEARTBEATS * heartbeat_us)
 		c->sent = c->acked;
-	return c->due || c->sent < window_end(c) || c->received - c->received_told >= ACK_EVERY ||
-		now_us - c->sent_us >= heartbeat_us;
+	return c->due || mg_lock_channel_has_unsent(c) ||
+		c->received - c->received_told >= ACK_EVERY || now_us - c->sent_us >= heartbeat_us;
 }
 
 bool
 mg_lock_channel_can_wait(const mg_lock_channel *c)
 {
+	if (queued(c) - c->sent >= ACK_EVERY)
+		return false;
 	for (uint64_t i = c->sent; i < queued(c); i++)
 	{
 		uint8_t		type = c->out.at[c->head + (i - c->acked)].type;
@@ -103,11 +110,9 @@ take_ack(mg_lock_channel *c, uint64_t acked, int64_t now_us)
 		c->sent = acked;
 	if (c->head < c->out.n / 2)
 		return;
-	c->out.n -= c->head;
-	memmove(c->out.at, c->out.at + c->head, c->out.n * sizeof(mg_lock_op));
+	memmove(c->out.at, c->out.at + c->head, (c->out.n - c->head) * sizeof(mg_lock_op));
+	mg_lock_ops_cut(&c->out, c->out.n - c->head);
 	c->head = 0;
-	if (c->out.n == 0)
-		mg_lock_ops_clear(&c->out);
 }
 
 void

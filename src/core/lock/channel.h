@@ -12,6 +12,8 @@
 
 #include "core/lock/op.h"
 
+#define MG_LOCK_QUEUE_MAX	(1u << 19)	/* unacknowledged operations, besides "n_claims" */
+
 typedef struct mg_lock_header
 {
 	uint64_t	incarnation;	/* of the member */
@@ -28,6 +30,7 @@ typedef struct mg_lock_channel
 {
 	uint64_t	session;
 	bool		overflown;		/* an operation did not fit, so the session must end */
+	uint32_t	n_claims;		/* of a member: the most locks that it has had in this session */
 	bool		due;			/* send a message in this round */
 	int64_t		sent_us;
 
@@ -45,10 +48,13 @@ typedef struct mg_lock_channel
 extern void mg_lock_channel_reset(mg_lock_channel *c, uint64_t session);
 extern void mg_lock_channel_put(mg_lock_channel *c, const mg_lock_op *op);
 
+/* Are there operations that the window allows to send? */
+extern bool mg_lock_channel_has_unsent(const mg_lock_channel *c);
+
 /* Is there anything to send?  Also schedules the repetition of lost operations. */
 extern bool mg_lock_channel_is_due(mg_lock_channel *c, int64_t now_us, int64_t heartbeat_us);
 
-/* Can all unsent operations wait for another frame?  CLAIM, RELEASE, KEEP and FILL can. */
+/* Can all unsent operations wait for another frame?  A few CLAIM, RELEASE, KEEP or FILL can. */
 extern bool mg_lock_channel_can_wait(const mg_lock_channel *c);
 extern void mg_lock_channel_write(mg_lock_channel *c, const mg_lock_header *h, mg_buf *to);
 

@@ -28,18 +28,6 @@ conflicts(const mg_lock *lock, const mg_lock *other)
 		mg_lock_modes_conflict(lock->op.mode, other->op.mode);
 }
 
-/* An escalation passes the queue, because its owner already holds the table. */
-bool
-mg_escalation_conflicts(const mg_lock *lock, const mg_lock *other)
-{
-	bool		counts = mg_lock_is_escalation(&lock->op) ? other->granted :
-		mg_lock_is_escalation(&other->op) && (other->granted || other->since < lock->since);
-
-	return counts && lock->locker->member != other->locker->member &&
-		((lock->op.flags | other->op.flags) & MG_LOCK_BARRIER) == 0 &&
-		mg_lock_modes_conflict(lock->op.mode, other->op.mode);
-}
-
 static bool
 passes_queue(const mg_lock *lock)
 {
@@ -194,9 +182,9 @@ has_cycle(mg_lock_table *t, search *s, bool soft)
 }
 
 static void
-follow_escalations(search *s, const mg_lock *lock, mg_waits waits)
+follow_escalations(const mg_lock_table *t, search *s, const mg_lock *lock, mg_waits waits)
 {
-	for (const mg_lock *other = lock->object->first; other != NULL; other = other->next)
+	for (const mg_lock *other = mg_escalation_queue(t, lock); other != NULL; other = other->next)
 		if (mg_escalation_conflicts(lock, other) &&
 			waits >= (other->granted && !mg_lock_is_escalation(&lock->op) ?
 					  MG_WAITS_ESCALATED : MG_WAITS_ESCALATING))
@@ -215,11 +203,12 @@ mg_locker_waits_for(mg_lock_table *t, mg_locker *from, const mg_locker *to, mg_w
 		const mg_locker *locker = s.found[i];
 		const mg_lock *lock = locker->waits ? locker->locks[locker->n_granted] : NULL;
 
-		if (lock != NULL && (lock->object == NULL || (lock->op.flags & MG_LOCK_NOWAIT) != 0))
+		if (lock != NULL && lock->object == NULL)
 			continue;
-		follow_edges(&s, locker, waits != MG_WAITS_HARD);
-		if (lock != NULL)
-			follow_escalations(&s, lock, waits);
+		if (lock == NULL || (lock->op.flags & MG_LOCK_NOWAIT) == 0)
+			follow_edges(&s, locker, waits != MG_WAITS_HARD);
+		if (lock != NULL && mg_escalation_is_awaited(&lock->op))
+			follow_escalations(t, &s, lock, waits);
 	}
 	mg_free((void *) s.found);
 	return to->visited == s.number;

@@ -59,6 +59,7 @@ advance(mg_lock_table *t, mg_locker *locker)
 		bool		fenced = mg_lock_is_fenced(lock->op.kind);
 		const mg_lock *blocker;
 		bool		is_refused = false;
+		bool		nowait = (lock->op.flags & MG_LOCK_NOWAIT) != 0;
 
 		MG_ASSERT(!lock->granted && locker->waits);
 		if (!(fenced ? t->fenced_open : t->plain_open) || t->members[locker->member].is_suspended)
@@ -75,12 +76,13 @@ advance(mg_lock_table *t, mg_locker *locker)
 		blocker = mg_lock_blocker(lock);
 		if (blocker != NULL && mg_lock_may_overtake(t, lock))
 			blocker = NULL;
-		if (blocker == NULL && lock->op.kind == MG_LOCK_TABLE)
+		if (blocker == NULL)
+		{
 			blocker = mg_escalation_blocker(t, lock, &is_refused);
+			nowait = !mg_escalation_is_awaited(&lock->op);
+		}
 		if (blocker != NULL)
 		{
-			bool		nowait = (lock->op.flags & MG_LOCK_NOWAIT) != 0;
-
 			if (is_refused || (nowait && is_probed(t, blocker->locker->member, locker->since)))
 				mg_locker_deny(t, locker, MG_LOCK_BUSY);
 			else if (!nowait && mg_lock_is_mutual_upgrade(lock))
@@ -89,6 +91,7 @@ advance(mg_lock_table *t, mg_locker *locker)
 		}
 		lock->granted = true;
 		locker->after = mg_max_seqno(locker->after, mg_lock_released_at(t, &lock->op));
+		mg_escalation_note_row(t, lock);
 		mg_keep_note_use(t, lock);
 	}
 	grant.tag = locker->locks[locker->n - 1]->op.tag;

@@ -6,8 +6,6 @@
  */
 #include "core/lock/table_int.h"
 
-#define SEARCHED_LOCKS_MAX	4096	/* for one new scope */
-
 struct mg_hole
 {
 	mg_hole    *next;			/* of the same lock */
@@ -77,7 +75,7 @@ mg_hole_open_all(mg_lock_table *t, const mg_cache_entry *scope, const mg_lock_op
 	for (const mg_lock *l = first; l != NULL; l = l->next)
 		if (l->locker->member != scope->member)
 			n_locks += l->locker->n;
-	if (n_locks > SEARCHED_LOCKS_MAX)
+	if (n_locks > MG_BATCH_LOCKS)
 		return false;
 	for (const mg_lock *l = first; l != NULL; l = l->next)
 		if (l->locker->member != scope->member)

@@ -127,13 +127,16 @@ first_foreign(const mg_lock_table *t, const mg_lock *lock, int level)
 	for (mg_cache_entry *e = first_foreign(t, lock, level); (e) != NULL; \
 		 (e) = next_foreign((e)->chain, lock, (e)->name))
 
-/* Asks a keeper for the row.  Returns true when it has reported its claims on that row. */
+/*
+ * Asks a keeper for the row.  Returns true when it has reported its claims on that row.  A batch
+ * would need a hole for each of its rows, so it recalls the whole scope.
+ */
 static bool
 take_row_from(mg_lock_table *t, mg_lock *lock, mg_cache_entry *scope)
 {
 	mg_key_strength strength = mg_mark_strength_of_lock(&lock->op);
 
-	if (scope->level == MG_SCOPE_ROW)
+	if (scope->level == MG_SCOPE_ROW || lock->locker->n > MG_BATCH_LOCKS)
 		mg_cache_recall(t, scope);
 	if (scope->is_recalled || !mg_hole_open(t, lock, scope))
 		return false;
@@ -347,7 +350,8 @@ mg_keep_note_use(mg_lock_table *t, const mg_lock *lock)
 	foreign = foreign_level(t, lock);
 	for (int level = foreign + 1; level < MG_SCOPE_LEVELS; level++)
 	{
-		if (mg_scope_name(&lock->op, level) == 0)
+		if (mg_scope_name(&lock->op, level) == 0 ||
+			(level == MG_SCOPE_ROW && lock->locker->n > MG_BATCH_LOCKS))
 			continue;
 		if (note_use_at(t, lock, level, foreign >= 0))
 			break;

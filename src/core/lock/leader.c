@@ -498,7 +498,10 @@ mg_lock_leader_round(mg_node *node, mg_buf *to_self)
 			send_message(node, s, to_self);
 }
 
-/* A new session should get its first lease without delay, and a lost one should end soon. */
+/*
+ * A new session should get its first lease without delay, and a lost one should end soon.  The
+ * leader's own claims take one round for each window, and no frame starts the next.
+ */
 bool
 mg_lock_leader_wants_tick(const mg_node *node)
 {
@@ -508,5 +511,5 @@ mg_lock_leader_wants_tick(const mg_node *node)
 		if ((leader->sessions[i].renews && leader->sessions[i].accepted_us == 0) ||
 			awaits_last_frames(node, &leader->sessions[i]))
 			return true;
-	return false;
+	return leader != NULL && mg_lock_channel_has_unsent(&node->locks.channel);
 }

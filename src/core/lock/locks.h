@@ -5,6 +5,9 @@
  * answer RECALL, HOLE, RESET and PROBE in order, except that the first two may overtake a PROBE.
  * The service is dormant until its first use.
  *
+ * The owner limits the number of its locks; the leader records all that a member sends.  The tags
+ * of a slot must grow.  A request may arrive in several inputs.
+ *
  * Each member remembers its own locks, and claims them from a new leader.  Row and table locks
  * only prevent failures of certification, so the leader drops those of a member that it does not
  * hear.  Two nodes can then hold such a lock.  Later grants cover the writesets that had arrived
@@ -53,6 +56,7 @@ typedef struct mg_locks
 	mg_own_locks *own;			/* by slot */
 	uint32_t	n_own;
 	uint32_t	n_locks;
+	uint32_t	locks_max;
 	mg_buf		to_owner;
 
 	/* as the leader */

@@ -6,6 +6,7 @@
 #include "core/group/group.h"
 #include "core/lock/fence.h"
 #include "core/lock/leader.h"
+#include "core/release.h"
 
 /* ---- from the owner ---- */
 
@@ -31,10 +32,16 @@ drop_request(mg_locks *locks, mg_own_locks *own)
 	own->ops.n = own->n_granted;
 }
 
+/* An incomplete request is sent when its last lock arrives. */
 static void
 send_locks(mg_locks *locks, const mg_own_locks *own, uint32_t from)
 {
-	for (uint32_t i = from; i < own->ops.n; i++)
+	bool		is_complete = own->ops.n > own->n_granted &&
+		(own->ops.at[own->ops.n - 1].flags & MG_LOCK_LAST) != 0;
+
+	if (locks->channel.n_claims < locks->n_locks)
+		locks->channel.n_claims = locks->n_locks;
+	for (uint32_t i = from; i < (is_complete ? own->ops.n : own->n_granted); i++)
 	{
 		mg_lock_op	op = own->ops.at[i];
 
@@ -44,9 +51,9 @@ send_locks(mg_locks *locks, const mg_own_locks *own, uint32_t from)
 }
 
 static uint32_t
-limit_for(const mg_lock_op *op)
+limit_for(const mg_locks *locks, const mg_lock_op *op)
 {
-	return op->kind == MG_LOCK_ROW ? MG_LOCKS_MAX - MG_LOCKS_RESERVE : MG_LOCKS_MAX;
+	return locks->locks_max - (op->kind == MG_LOCK_ROW ? MG_LOCKS_RESERVE : 0);
 }
 
 static void
@@ -59,7 +66,7 @@ acquire(mg_locks *locks, mg_own_locks *own, const mg_lock_op *op)
 	locks->n_locks++;
 	if ((op->flags & MG_LOCK_LAST) == 0)
 		return;
-	if (locks->n_locks <= limit_for(op))
+	if (locks->n_locks <= limit_for(locks, op))
 		send_locks(locks, own, own->n_granted);
 	else
 	{
@@ -72,7 +79,7 @@ acquire(mg_locks *locks, mg_own_locks *own, const mg_lock_op *op)
 static void
 claim(mg_locks *locks, mg_own_locks *own, const mg_lock_op *op)
 {
-	if (locks->n_locks >= limit_for(op) || own->ops.n > own->n_granted)
+	if (locks->n_locks >= limit_for(locks, op) || own->ops.n > own->n_granted)
 		return;
 	mg_lock_ops_add(&own->ops, op);
 	locks->n_locks++;
@@ -82,16 +89,18 @@ claim(mg_locks *locks, mg_own_locks *own, const mg_lock_op *op)
 static void
 release(mg_locks *locks, mg_own_locks *own, const mg_lock_op *op)
 {
-	uint32_t	kept = 0;
+	uint32_t	kept = own->n_granted;
 
 	drop_request(locks, own);
-	for (uint32_t i = 0; i < own->ops.n; i++)
+	while (kept > 0 && mg_lock_op_reaches(op, &own->ops.at[kept - 1],
+										  kept < own->ops.n ? &own->ops.at[kept] : NULL))
+		kept--;
+	for (uint32_t i = kept; i < own->ops.n; i++)
 		if (!mg_lock_op_ends(op, &own->ops.at[i]))
 			own->ops.at[kept++] = own->ops.at[i];
 	locks->n_locks -= own->ops.n - kept;
-	own->ops.n = own->n_granted = kept;
-	if (kept == 0)
-		mg_lock_ops_clear(&own->ops);
+	own->n_granted = kept;
+	mg_lock_ops_cut(&own->ops, kept);
 	mg_lock_channel_put(&locks->channel, op);
 }
 
@@ -140,6 +149,7 @@ mg_locks_input(mg_node *node, const void *bytes, size_t len)
 	mg_lock_op	op;
 
 	node->locks.awake = true;
+	node->locks.locks_max = mg_node_hears_1_6(node) ? MG_LOCKS_MAX_1_6 : MG_LOCKS_MAX;
 	mg_reader_init(&r, bytes, len);
 	while (mg_reader_left(&r) > 0 && mg_lock_op_decode(&r, &op))
 		take_own(node, &op);

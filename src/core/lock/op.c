@@ -17,11 +17,25 @@ mg_lock_ops_add(mg_lock_ops *ops, const mg_lock_op *op)
 }
 
 void
+mg_lock_ops_cut(mg_lock_ops *ops, uint32_t n)
+{
+	MG_ASSERT(n <= ops->n);
+	ops->n = n;
+	if (ops->cap <= OPS_KEPT || n > ops->cap / 3)
+		return;
+	if (n == 0)
+		mg_lock_ops_free(ops);
+	else
+	{
+		ops->cap = n + n / 2;
+		ops->at = mg_realloc(ops->at, ops->cap * sizeof(mg_lock_op));
+	}
+}
+
+void
 mg_lock_ops_clear(mg_lock_ops *ops)
 {
-	ops->n = 0;
-	if (ops->cap > OPS_KEPT)
-		mg_lock_ops_free(ops);
+	mg_lock_ops_cut(ops, 0);
 }
 
 void
@@ -88,6 +102,17 @@ mg_lock_conflicts(uint8_t mode)
 
 	MG_ASSERT(mode <= MG_LOCK_ACCESS_EXCLUSIVE);
 	return conflicts[mode];
+}
+
+bool
+mg_lock_strengths_conflict(uint16_t a, uint16_t b)
+{
+	uint16_t	excluded = a & MG_STRENGTH_ADDS;
+
+	for (uint8_t mode = MG_LOCK_ACCESS_SHARE; mode <= MG_LOCK_ACCESS_EXCLUSIVE; mode++)
+		if ((a >> mode & 1) != 0)
+			excluded |= mg_lock_conflicts(mode);
+	return (excluded & b) != 0;
 }
 
 bool

@@ -13,7 +13,8 @@
 
 #define MG_LOCK_OP_BYTES	44
 #define MG_LOCK_SLOTS_MAX	(1u << 18)	/* PostgreSQL's limit for backends */
-#define MG_LOCKS_MAX		(1u << 18)	/* held or awaited by one member */
+#define MG_LOCKS_MAX		(1u << 25)	/* of one member; its owner's budget is far below */
+#define MG_LOCKS_MAX_1_6	(1u << 18)	/* the same while a leader can run release 1.6 */
 #define MG_LOCKS_RESERVE	(1u << 13)	/* of these, not available for rows */
 #define MG_LOCK_LIST_MAX	10000
 #define MG_TABLE_STATES		1024
@@ -51,6 +52,7 @@ typedef enum mg_lock_kind
 #define MG_LOCK_SOFT		0x20	/* in BLOCKS: the wait ends if this slot yields;
 									 * in a table lock: an escalation */
 #define MG_LOCK_BARRIER		0x40	/* waits only for the present holders, and blocks nobody */
+#define MG_LOCK_ADDS		0x80	/* of a row lock: its value is added, so the row is not visible */
 
 /*
  * Row locks reuse a flag that has no other meaning for them.  Release 1.6 also sets 0x08 on them,
@@ -95,7 +97,8 @@ typedef enum mg_lock_op_type
 	MG_LOCK_RESET,				/* voids each KEEP, HOLE and STRONG, and an open LIST */
 	MG_LOCK_PROBE,
 	MG_LOCK_STRONG,				/* "value": the strong modes held or awaited on tables with the
-								 * index of "table", one bit each; "tag": a seqno as in GRANT */
+								 * index of "table", one bit each, and MG_ROWS_ESCALATED;
+								 * "tag": a seqno as in GRANT */
 	MG_LOCK_ENTRY,				/* for the LIST with this "tag": a lock of the member in the low
 								 * half of "value"; the high half is the lock's own "value" */
 	MG_LOCK_LISTED,				/* ends that list; "value" is the number of omitted locks */
@@ -116,12 +119,16 @@ typedef struct mg_lock_op
 	uint8_t		flags;
 	uint32_t	slot;			/* the session, within its node */
 	uint32_t	pid;			/* for display */
-	uint32_t	prefix;			/* of a row: a hash of its key's first column, or 0 (scope.h) */
+	uint32_t	prefix;			/* of a row: a hash of its key's first column, or 0 (scope.h);
+								 * of an escalation: the mg_lock_strength_of() of its rows */
 	uint64_t	tag;			/* grows with each lock of the slot */
 	uint64_t	key;
 	uint64_t	table;
 	uint64_t	value;
 } mg_lock_op;
+
+/* While MG_LOCK_STRONG has this bit, a member must request even the rows that it keeps. */
+#define MG_ROWS_ESCALATED	0x01
 
 /* A growing array; all zeros is an empty one. */
 typedef struct mg_lock_ops
@@ -133,7 +140,8 @@ typedef struct mg_lock_ops
 
 extern void mg_lock_ops_add(mg_lock_ops *ops, const mg_lock_op *op);
 
-/* Removes all operations.  The memory of a large array is freed. */
+/* These remove the operations from "n" on, or all.  A large array returns its unused memory. */
+extern void mg_lock_ops_cut(mg_lock_ops *ops, uint32_t n);
 extern void mg_lock_ops_clear(mg_lock_ops *ops);
 extern void mg_lock_ops_free(mg_lock_ops *ops);
 
@@ -192,6 +200,27 @@ mg_lock_is_escalation(const mg_lock_op *op)
 	return mg_lock_is_strong(op) && (op->flags & MG_LOCK_SOFT) != 0;
 }
 
+/* An escalation that names no strength excludes all writers, as each does in release 1.6. */
+static inline bool
+mg_lock_is_narrow_escalation(const mg_lock_op *op)
+{
+	return mg_lock_is_escalation(op) && op->prefix != 0;
+}
+
+/*
+ * A set of strengths has one bit for each mode in which existing rows are locked, and this bit for
+ * added values.  Those conflict only with each other, because no other transaction sees their rows.
+ */
+#define MG_STRENGTH_ADDS	0x01
+
+static inline uint16_t
+mg_lock_strength_of(const mg_lock_op *row)
+{
+	return (row->flags & MG_LOCK_ADDS) != 0 ? MG_STRENGTH_ADDS : (uint16_t) (1 << row->mode);
+}
+
+extern bool mg_lock_strengths_conflict(uint16_t a, uint16_t b);
+
 static inline bool
 mg_lock_op_is_lock(const mg_lock_op *op)
 {
@@ -200,6 +229,18 @@ mg_lock_op_is_lock(const mg_lock_op *op)
 
 /* Does this RELEASE or UNLOCK end the granted lock? */
 extern bool mg_lock_op_ends(const mg_lock_op *op, const mg_lock_op *lock);
+
+/*
+ * Must the search for such locks, which begins at the slot's newest lock, go on to this one?  "next"
+ * is the lock after it, or NULL.  A large transaction thus pays only for the locks that it releases.
+ */
+static inline bool
+mg_lock_op_reaches(const mg_lock_op *op, const mg_lock_op *lock, const mg_lock_op *next)
+{
+	if (op->type == MG_LOCK_UNLOCK)
+		return next == NULL || !mg_lock_op_ends(op, next);
+	return lock->tag >= op->tag;
+}
 
 /* Certification does not protect a fenced lock, so it never has two holders (locks.h). */
 static inline bool

@@ -6,6 +6,7 @@
 #include "core/keytable.h"
 
 #define BUCKETS_MIN		1024
+#define BUCKETS_KEPT	16384
 #define LOCKS_KEPT		256		/* room that an idle locker keeps */
 
 /* ---- strong table locks ---- */
@@ -35,12 +36,18 @@ static void
 count_strong(mg_lock_table *t, const mg_lock_op *op, bool is_added)
 {
 	mg_table_state *state = mg_table_state_of(t, op->table);
+	uint32_t   *count = &state->n_strong[op->mode];
 
 	if (!mg_lock_is_strong(op))
 		return;
-	MG_ASSERT(is_added || state->n_strong[op->mode] > 0);
+	if (mg_lock_is_narrow_escalation(op))
+	{
+		count = &state->n_strong[0];	/* announced as MG_ROWS_ESCALATED */
+		t->n_escalations = is_added ? t->n_escalations + 1 : t->n_escalations - 1;
+	}
+	MG_ASSERT(is_added || *count > 0);
 	state->strong_table = op->table;
-	if (is_added ? ++state->n_strong[op->mode] > 1 : --state->n_strong[op->mode] > 0)
+	if (is_added ? ++*count > 1 : --*count > 0)
 		return;
 	for (int member = 0; member < MG_LOCK_MEMBERS; member++)
 		if (t->members[member].live)
@@ -50,23 +57,35 @@ count_strong(mg_lock_table *t, const mg_lock_op *op, bool is_added)
 /* ---- objects ---- */
 
 static void
-grow_buckets(mg_lock_table *t)
+resize_buckets(mg_lock_table *t, size_t n)
 {
 	mg_lock_object **old = t->buckets;
 	size_t		n_old = t->n_buckets;
 
-	t->n_buckets = n_old == 0 ? BUCKETS_MIN : 2 * n_old;
+	t->n_buckets = n;
 	t->buckets = (mg_lock_object **) mg_alloc(t->n_buckets * sizeof(mg_lock_object *));
 	for (size_t i = 0; i < n_old; i++)
 		while (old[i] != NULL)
 		{
 			mg_lock_object *object = old[i];
+			size_t		bucket = mg_lock_hash(t, object->kind, object->key) & (n - 1);
 
 			old[i] = object->chain;
-			object->chain = NULL;
-			*mg_lock_object_link(t, object->kind, object->key) = object;
+			object->chain = t->buckets[bucket];
+			t->buckets[bucket] = object;
 		}
 	mg_free((void *) old);
+}
+
+static void
+shrink_buckets(mg_lock_table *t)
+{
+	size_t		n = t->n_buckets;
+
+	while (n > BUCKETS_KEPT && t->n_objects < n / 8)
+		n /= 2;
+	if (n < t->n_buckets)
+		resize_buckets(t, n);
 }
 
 void
@@ -77,7 +96,7 @@ mg_lock_enqueue(mg_lock_table *t, mg_lock *lock)
 
 	MG_ASSERT(lock->object == NULL && !lock->granted);
 	if (t->n_objects >= t->n_buckets)
-		grow_buckets(t);
+		resize_buckets(t, 2 * t->n_buckets);
 	link = mg_lock_object_link(t, lock->op.kind, lock->op.key);
 	if (*link == NULL)
 	{
@@ -100,6 +119,8 @@ free_lock(mg_lock_table *t, mg_lock *lock)
 
 	MG_ASSERT(t->members[lock->locker->member].n_locks > 0);
 	t->members[lock->locker->member].n_locks--;
+	if (lock->locker->last_table == lock)
+		lock->locker->last_table = NULL;
 	mg_hole_fill(t, lock);
 	count_strong(t, &lock->op, false);
 	if (object != NULL)
@@ -183,7 +204,7 @@ mg_locker_deny(mg_lock_table *t, mg_locker *locker, mg_lock_denial why)
 	t->send(t->arg, locker->member, &op);
 }
 
-/* Members enforce MG_LOCKS_MAX themselves.  This table can lag behind them by denied requests. */
+/* Members enforce MG_LOCKS_MAX themselves, so only a faulty one reaches twice that number. */
 static bool
 add_lock(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op)
 {
@@ -201,8 +222,12 @@ add_lock(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op)
 	lock = locker->locks[locker->n++] = mg_alloc(sizeof(mg_lock));
 	lock->op = *op;
 	lock->locker = locker;
-	lock->request = locker->request != 0 ? locker->request : ++t->clock;
-	locker->request = (op->flags & MG_LOCK_LAST) != 0 ? 0 : lock->request;
+	lock->strengths = mg_lock_is_escalation(op) ? (uint16_t) op->prefix : 0;
+	if (locker->request == 0)
+		locker->request = ++t->clock;
+	lock->request = (uint32_t) locker->request;
+	if ((op->flags & MG_LOCK_LAST) != 0)
+		locker->request = 0;
 	t->members[locker->member].n_locks++;
 	count_strong(t, op, true);
 	if (op->type == MG_LOCK_CLAIM)
@@ -210,6 +235,7 @@ add_lock(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op)
 		mg_lock_enqueue(t, lock);
 		lock->granted = true;
 		locker->n_granted++;
+		mg_escalation_note_row(t, lock);
 		(void) mg_keep_visit(t, lock);
 		if ((op->flags & MG_LOCK_NEW) != 0)
 			mg_keep_note_use(t, lock);
@@ -242,10 +268,13 @@ note_release(mg_lock_table *t, const mg_lock_op *lock, mg_seqno seqno)
 static void
 release(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op, bool keep_fenced)
 {
-	uint32_t	kept = 0;
+	uint32_t	kept = op != NULL ? locker->n_granted : 0;
 
 	mg_locker_stop_waiting(t, locker);
-	for (uint32_t i = 0; i < locker->n; i++)
+	while (kept > 0 && mg_lock_op_reaches(op, &locker->locks[kept - 1]->op,
+										  kept < locker->n ? &locker->locks[kept]->op : NULL))
+		kept--;
+	for (uint32_t i = kept; i < locker->n; i++)
 	{
 		mg_lock    *lock = locker->locks[i];
 
@@ -261,12 +290,13 @@ release(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op, bool keep_fen
 		free_lock(t, lock);
 	}
 	locker->n = locker->n_granted = kept;
-	if (kept == 0 && locker->cap > LOCKS_KEPT)
+	if (locker->cap > LOCKS_KEPT && kept <= LOCKS_KEPT / 2)
 	{
-		mg_free((void *) locker->locks);
-		locker->locks = NULL;
-		locker->cap = 0;
+		locker->cap = LOCKS_KEPT;
+		locker->locks = (mg_lock **) mg_realloc((void *) locker->locks,
+												locker->cap * sizeof(mg_lock *));
 	}
+	shrink_buckets(t);
 }
 
 /* ---- members ---- */
@@ -422,7 +452,7 @@ mg_lock_table_new(uint64_t seed, mg_lock_send send, void *arg)
 	t->seed = seed;
 	t->send = send;
 	t->arg = arg;
-	grow_buckets(t);
+	resize_buckets(t, BUCKETS_MIN);
 	mg_cache_init(&t->cache);
 	return t;
 }

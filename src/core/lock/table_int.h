@@ -10,6 +10,7 @@
 
 #define MG_RELEASED_KEYS	65536
 #define MG_LOCAL_BLOCKERS	4
+#define MG_BATCH_LOCKS		4096	/* a locker with more is too large for holes and kept rows */
 
 typedef struct mg_lock mg_lock;
 typedef struct mg_locker mg_locker;
@@ -27,6 +28,7 @@ typedef struct mg_lock_object
 	mg_lock    *last;
 } mg_lock_object;
 
+/* A leader can have millions of these, so each word counts. */
 struct mg_lock
 {
 	mg_lock_op	op;
@@ -37,7 +39,8 @@ struct mg_lock
 	mg_hole    *holes;
 	bool		granted;
 	bool		has_visited;	/* it has lowered the scores of other members */
-	uint64_t	request;		/* the same for all locks that were sent together */
+	uint16_t	strengths;		/* of a table lock: those of its locker's rows, or its own */
+	uint32_t	request;		/* the same for all locks that were sent together */
 	uint64_t	since;			/* the table's clock when it entered the queue */
 };
 
@@ -51,6 +54,7 @@ struct mg_locker
 	uint32_t	n_granted;
 	uint32_t	cap;
 	uint64_t	request;		/* of the next lock; 0: that begins a new one */
+	mg_lock    *last_table;		/* the lock that has recorded its last row's strength, or NULL */
 
 	/* Its open request */
 	bool		waits;			/* the request is complete, and is in the table's list */
@@ -95,7 +99,8 @@ typedef struct mg_table_state
 	int32_t		locality[MG_SCOPE_LEVELS];	/* negative while members share their scopes */
 	uint8_t		contests;		/* how often a scope was recalled for an overlapping one */
 	mg_seqno	released;		/* covers kept tables and prefixes, and strong table locks */
-	uint32_t	n_strong[MG_LOCK_ACCESS_EXCLUSIVE + 1]; /* held or awaited, by mode */
+	uint32_t	n_strong[MG_LOCK_ACCESS_EXCLUSIVE + 1]; /* held or awaited, by mode; narrow
+														 * escalations count as mode 0 */
 	uint64_t	strong_table;	/* any table with this index */
 } mg_table_state;
 
@@ -112,6 +117,7 @@ struct mg_lock_table
 	mg_lock_object **buckets;
 	size_t		n_buckets;		/* a power of two */
 	size_t		n_objects;
+	uint32_t	n_escalations;	/* narrow ones, held or awaited */
 	mg_locker  *first_waiting;
 	mg_locker  *last_waiting;
 	mg_lock_member members[MG_LOCK_MEMBERS];
@@ -262,10 +268,27 @@ typedef enum mg_waits
 extern bool mg_locker_waits_for(mg_lock_table *t, mg_locker *from, const mg_locker *to,
 								mg_waits waits);
 
+/* ---- escalation.c ---- */
+
+/* A row lock waits for an escalation even with NOWAIT, because its row is probably free. */
+static inline bool
+mg_escalation_is_awaited(const mg_lock_op *op)
+{
+	return op->kind == MG_LOCK_ROW || (op->flags & MG_LOCK_NOWAIT) == 0;
+}
+
+/* Records the strength of a lock that has been granted, if it is a row lock. */
+extern void mg_escalation_note_row(mg_lock_table *t, const mg_lock *lock);
+
+/* Returns the first of the table locks that the next function can accept as "other", or NULL. */
+extern const mg_lock *mg_escalation_queue(const mg_lock_table *t, const mg_lock *lock);
+
 /* Is "other" a holder or an earlier request that conflicts, and is either lock an escalation? */
 extern bool mg_escalation_conflicts(const mg_lock *lock, const mg_lock *other);
 
-/* ---- escalation.c ---- */
+/* Does another member hold or await a narrow escalation that conflicts with these strengths? */
+extern bool mg_escalation_excludes(const mg_lock_table *t, int member, uint64_t table,
+								   uint16_t strengths);
 
 /* As mg_lock_blocker(), for those conflicts.  Sets *is_refused if the lock must not wait. */
 extern const mg_lock *mg_escalation_blocker(mg_lock_table *t, const mg_lock *lock,

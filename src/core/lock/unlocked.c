@@ -52,6 +52,25 @@ is_locked_by_another(const mg_lock_table *t, int member, mg_key key)
 							 mode_of(mg_key_get_strength(key)));
 }
 
+/* Is the key the mark of a table whose rows another member has locked by an escalation? */
+static bool
+is_escalated_by_another(const mg_lock_table *t, int member, mg_key key)
+{
+	for (int strength = MG_KEY_KEY_SHARE; t->n_escalations > 0 && strength <= MG_KEY_UPDATE;
+		 strength++)
+	{
+		/* Marking a mark again gives the name.  An insertion has the mark of an update. */
+		uint64_t	table = mg_key_get_hash(mg_scope_mark(key, (mg_key_strength) strength));
+		uint16_t	strengths = (uint16_t) (1 << mode_of((mg_key_strength) strength));
+
+		if (strength >= MG_KEY_NO_KEY_UPDATE)
+			strengths |= MG_STRENGTH_ADDS;
+		if (mg_escalation_excludes(t, member, table, strengths))
+			return true;
+	}
+	return false;
+}
+
 bool
 mg_lock_table_pass(mg_lock_table *t, int member, const mg_writeset *ws, mg_seqno seqno)
 {
@@ -65,6 +84,7 @@ mg_lock_table_pass(mg_lock_table *t, int member, const mg_writeset *ws, mg_seqno
 
 		if (is_kept_by_another(t, member, key, request) || is_locked_by_another(t, member, key))
 			passes = false;
+		passes = passes && !is_escalated_by_another(t, member, key);
 	}
 	for (uint32_t i = 0; passes && i < ws->header.n_keys; i++)
 		t->released_any = *mg_row_released(t, mg_key_get_hash(mg_writeset_key(ws, i))) = seqno;
