@@ -58,7 +58,7 @@ take_slot(int procno)
 	SpinLockRelease(&slot->mutex);
 	for (uint32 i = 0; i < n; i++)
 		mg_lock_op_encode(&input, &ops[i]);
-	if (n >= MG_LOCK_SLOT_OPS / 8)
+	if (n >= MG_LOCK_SLOT_OPS / 16)
 		mgrepl_wake(procno);	/* it may be waiting for room */
 }
 

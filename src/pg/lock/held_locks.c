@@ -17,23 +17,23 @@
 #include "pg/lock/held_locks.h"
 #include "pg/node/counters.h"
 #include "pg/node/final_error.h"
+#include "pg/node/lock_budget.h"
 #include "pg/node/lock_slots.h"
+#include "pg/node/upgrade.h"
 #include "pg/submit/reservation.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
 
 #define LOCKS_KEPT			1024	/* a larger transaction frees the memory */
-#define TRANSACTION_LOCKS	50000	/* beyond so many locks in all tables ... */
-#define ROW_LOCKS_LOW		100		/* ... this replaces MG_ROW_LOCKS_MAX */
 #define ESCALATION_INTERVAL	2000	/* rows between two attempts */
-#define MODE_ESCALATED		0		/* an escalation replaces no table lock, so it has no mode */
+#define KIND_ESCALATION		0xff	/* an escalation replaces no table lock, so it has its own name */
 
 typedef struct LockName
 {
 	uint64		key;
 	uint32		kind;
-	uint32		mode;			/* only for session locks */
+	uint32		mode;			/* of a session lock; of an escalation: its strength */
 } LockName;
 
 typedef struct HeldKey
@@ -41,8 +41,9 @@ typedef struct HeldKey
 	LockName	name;
 	uint16		modes;			/* one bit for each mg_lock_mode; can be 0 */
 	bool		unguarded;		/* of a table: its further rows are not locked */
-	uint32		count;			/* of a table: its locked rows; of a session lock: its depth */
-	uint32		escalates_at;	/* of a table: "count" for the next attempt */
+	uint32		count;			/* of a session lock: its depth; of an escalation: the rows that
+								 * have needed a lock beyond the budget */
+	uint32		position;		/* of its last lock on the stack, once that is granted */
 } HeldKey;
 
 typedef struct HeldLock
@@ -60,10 +61,12 @@ static HeldLock *stack = NULL;
 static uint32 n_held = 0;
 static uint32 cap_held = 0;
 static uint32 n_fenced = 0;		/* advisory locks on the stack */
+static uint32 n_escalations = 0;	/* escalations on it */
 static uint32 n_explicit = 0;	/* rows and strong table locks on it ... */
 static uint32 restarts;			/* ... and MgLockShared.restarts before the first */
 static uint32 ahead_at = 0;		/* locks for rows not reached yet follow this one ... */
 static uint32 ahead_end = 0;	/* ... up to here */
+static bool is_ahead_released = false;
 static HTAB *session_keys = NULL;
 
 bool
@@ -141,11 +144,11 @@ pop_to(uint32 mark)
 		const HeldLock *lock = &stack[--n_held];
 
 		lock->key->modes &= ~(1 << lock->mode);
-		if (lock->table != NULL)
-			lock->table->count--;
+		n_escalations -= lock->key->name.kind == KIND_ESCALATION;
 		n_explicit -= is_explicit(lock);
 		n_fenced -= mg_lock_is_fenced(lock->key->name.kind);
 	}
+	mgrepl_lock_budget_report(n_explicit);
 	forget_fence_if_free();
 }
 
@@ -161,6 +164,7 @@ typedef struct Batch
 static void
 add_to_batch(Batch *batch, HeldKey *key, mg_lock_mode mode, bool wait)
 {
+	key->position = n_held + batch->n;
 	batch->keys[batch->n] = key;
 	batch->tables[batch->n] = batch->table;
 	batch->locks[batch->n++] = (mg_lock_op) {
@@ -179,10 +183,10 @@ request_batch(Batch *batch)
 		return MG_LOCK_RESULT_GRANTED;
 	if (n_held + n > cap_held)
 	{
-		uint32		cap = Max(LOCKS_KEPT, 2 * cap_held);
+		uint32		cap = Max(n_held + n, Max(LOCKS_KEPT, 2 * cap_held));
 
 		stack = stack == NULL ? MemoryContextAlloc(TopMemoryContext, cap * sizeof(HeldLock)) :
-			repalloc(stack, cap * sizeof(HeldLock));
+			repalloc_huge(stack, cap * sizeof(HeldLock));
 		cap_held = cap;
 	}
 	batch->n = 0;
@@ -193,17 +197,16 @@ request_batch(Batch *batch)
 	{
 		const mg_lock_op *lock = &batch->locks[i];
 		HeldKey    *table = lock->kind == MG_LOCK_ROW ? batch->tables[i] : NULL;
-		uint8		mode = mg_lock_is_escalation(lock) ? MODE_ESCALATED : lock->mode;
 
 		stack[n_held++] = (HeldLock) {
-			batch->keys[i], table, lock->tag, GetCurrentSubTransactionId(), mode
+			batch->keys[i], table, lock->tag, GetCurrentSubTransactionId(), lock->mode
 		};
-		batch->keys[i]->modes |= 1 << mode;
-		if (table != NULL)
-			table->count++;
+		batch->keys[i]->modes |= 1 << lock->mode;
+		n_escalations += mg_lock_is_escalation(lock);
 		n_explicit += is_explicit(&stack[n_held - 1]);
 		n_fenced += mg_lock_is_fenced(lock->kind);
 	}
+	mgrepl_lock_budget_report(n_explicit);
 	return result;
 }
 
@@ -220,7 +223,6 @@ check_result(MgLockResult result, mg_lock_kind kind)
 		ereport(ERROR,
 				(errcode(ERRCODE_OUT_OF_MEMORY),
 				 errmsg("too many cluster-wide locks on this node"),
-				 errdetail("The sessions of a node can hold %u locks together.", MG_LOCKS_MAX),
 				 errhint("See mgrepl.locks for the holders, or retry later.")));
 	return result != MG_LOCK_RESULT_BUSY;
 }
@@ -234,50 +236,9 @@ row_name(const mg_row_key *row)
 }
 
 static bool
-covers_all_rows(const HeldKey *table)
-{
-	return table != NULL &&
-		((table->modes & 1 << MODE_ESCALATED) != 0 || holds_at_least(table, MG_LOCK_EXCLUSIVE));
-}
-
-static bool
 needs_no_row_locks(const HeldKey *table)
 {
-	return table != NULL && (table->unguarded || covers_all_rows(table));
-}
-
-bool
-mgrepl_holds_many_rows(uint64 table)
-{
-	const HeldKey *held = find(keys, (LockName) {table, MG_LOCK_TABLE, 0});
-
-	return held != NULL &&
-		held->count >= (n_held < TRANSACTION_LOCKS ? MG_ROW_LOCKS_MAX : ROW_LOCKS_LOW);
-}
-
-/*
- * One server would not wait here.  So this waits only when the row locks become too many, and not
- * if lock_timeout could end the wait.
- */
-bool
-mgrepl_escalate(uint64 table, bool may_wait)
-{
-	Batch		batch;
-
-	batch.n = 0;
-	batch.table = enter(&keys, (LockName) {table, MG_LOCK_TABLE, 0});
-	if (batch.table->count < batch.table->escalates_at)
-		return false;
-	add_to_batch(&batch, batch.table, MG_LOCK_EXCLUSIVE,
-				 may_wait && n_held >= TRANSACTION_LOCKS && LockTimeout == 0);
-	batch.locks[0].flags |= MG_LOCK_SOFT;
-	if (request_batch(&batch) == MG_LOCK_RESULT_GRANTED)
-	{
-		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_ESCALATION, 1);
-		return true;
-	}
-	batch.table->escalates_at = batch.table->count + ESCALATION_INTERVAL;
-	return false;
+	return table != NULL && (table->unguarded || holds_at_least(table, MG_LOCK_EXCLUSIVE));
 }
 
 static bool
@@ -290,23 +251,144 @@ request_rows(Batch *batch)
 }
 
 /* A value that is added or freed gets a stronger mode than FOR UPDATE, so that checks wait. */
+static mg_lock_op
+lock_of_row(const mg_row_key *row, bool writes, uint8 flags)
+{
+	mg_lock_op	lock = {.mode = mg_lock_mode_of_row(row->key),.flags = flags};
+
+	if (writes && lock.mode == MG_LOCK_EXCLUSIVE)
+		lock.mode = MG_LOCK_ACCESS_EXCLUSIVE;
+	if (row->is_new)
+		lock.flags |= MG_LOCK_ADDS | (row->is_identity ? MG_LOCK_NEW : 0);
+	return lock;
+}
+
+/* Does the transaction hold the row, which can be NULL, or is the row in the batch? */
+static bool
+has_row(const Batch *batch, const HeldKey *row, mg_lock_mode mode)
+{
+	uint32		at;
+
+	if (row == NULL)
+		return false;
+	at = row->position - n_held;
+	return holds_at_least(row, mode) ||
+		(at < (uint32) batch->n && batch->keys[at] == row && batch->locks[at].mode >= mode);
+}
+
 static void
-add_row(Batch *batch, const mg_row_key *key, bool writes, uint8 flags)
+add_row(Batch *batch, const mg_row_key *key, const mg_lock_op *lock)
 {
 	HeldKey    *row = enter(&keys, row_name(key));
-	mg_lock_mode mode = mg_lock_mode_of_row(key->key);
 
-	if (writes && mode == MG_LOCK_EXCLUSIVE)
-		mode = MG_LOCK_ACCESS_EXCLUSIVE;
-	if (holds_at_least(row, mode))
+	if (has_row(batch, row, lock->mode))
 		return;
-	for (int i = 0; i < batch->n && mode == MG_LOCK_ROW_SHARE; i++)
-		if (batch->keys[i] == row)
-			return;
-	add_to_batch(batch, row, mode, true);
-	batch->locks[batch->n - 1].flags = flags | (key->is_new && key->is_identity ? MG_LOCK_NEW : 0);
+	add_to_batch(batch, row, lock->mode, true);
+	batch->locks[batch->n - 1].flags = lock->flags;
 	batch->locks[batch->n - 1].prefix = key->prefix;
 }
+
+/* ---- beyond the budget ---- */
+
+static LockName
+escalation_name(uint64 table, uint16 strength)
+{
+	return (LockName) {table, KIND_ESCALATION, strength};
+}
+
+static bool
+is_escalated(uint64 table, uint16 strength)
+{
+	return n_escalations > 0 &&
+		holds_at_least(find(keys, escalation_name(table, strength)), MG_LOCK_EXCLUSIVE);
+}
+
+/* Table locks are not counted, so that a budget of two locks means two rows. */
+static MgLockBudget
+budget_for(const Batch *batch)
+{
+	uint32		n = n_explicit + batch->n;
+
+	return mgrepl_lock_budget(batch->n > 0 && batch->locks[0].kind != MG_LOCK_ROW ? n - 1 : n);
+}
+
+/*
+ * Counts a row lock beyond the budget, and returns the entry for its table and strength.  Its
+ * "count" is the number of such rows.
+ */
+static HeldKey *
+count_excess(const HeldKey *table, const mg_lock_op *lock)
+{
+	HeldKey    *escalation = enter(&keys,
+								   escalation_name(table->name.key, mg_lock_strength_of(lock)));
+
+	escalation->count++;
+	return escalation;
+}
+
+/* Beside release 1.6, an escalation blocks all writers, which is too much for a load. */
+static bool
+may_escalate(const mg_lock_op *lock)
+{
+	return mgrepl_upgrade_is_complete() ||
+		((lock->flags & MG_LOCK_ADDS) == 0 && lock->mode > MG_LOCK_ROW_SHARE);
+}
+
+/*
+ * Locks all rows of the batch's table in one strength.  The batch must be empty.  One server would
+ * not wait here, so this does not wait if lock_timeout could end the wait.
+ */
+static bool
+escalate(Batch *batch, HeldKey *escalation, bool may_wait)
+{
+	MG_ASSERT(batch->n == 0);
+	add_to_batch(batch, escalation, MG_LOCK_EXCLUSIVE, may_wait && LockTimeout == 0);
+	batch->locks[0].kind = MG_LOCK_TABLE;
+	batch->locks[0].flags |= MG_LOCK_SOFT;
+	batch->locks[0].prefix = mgrepl_upgrade_is_complete() ? escalation->name.mode : 0;
+	if (request_batch(batch) != MG_LOCK_RESULT_GRANTED)
+		return false;
+
+	/* After a rollback to a savepoint, the next attempt should not be delayed. */
+	escalation->count--;
+	mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_ESCALATION, 1);
+	return true;
+}
+
+/*
+ * Adds the row to the batch, unless the budget calls for an escalation and that is granted.  The
+ * earlier rows are requested before the escalation; returns false if one of them is busy.
+ */
+static bool
+add_row_or_escalate(Batch *batch, const mg_row_key *row, const mg_lock_op *lock)
+{
+	MgLockBudget budget = budget_for(batch);
+	uint32		spare = mgrepl_lock_budget_spare_rows();
+	HeldKey    *escalation;
+
+	if (budget == MG_BUDGET_AVAILABLE ||
+		has_row(batch, find(keys, row_name(row)), lock->mode) ||
+		(escalation = count_excess(batch->table, lock))->count <= spare)
+	{
+		add_row(batch, row, lock);
+		return true;
+	}
+	if ((escalation->count - spare) % ESCALATION_INTERVAL == 1 && may_escalate(lock))
+	{
+		if (!request_rows(batch))
+			return false;
+		if (escalate(batch, escalation,
+					 budget >= MG_BUDGET_EXCEEDED && (lock->flags & MG_LOCK_NOWAIT) == 0))
+			return true;
+	}
+	if (budget == MG_BUDGET_EXHAUSTED)
+		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_EXCESS_ROWS, 1);
+	else
+		add_row(batch, row, lock);
+	return true;
+}
+
+/* ---- taking locks ---- */
 
 bool
 mgrepl_hold_rows(uint64 table, mg_lock_mode mode, const mg_row_key *rows, int n, bool wait)
@@ -321,24 +403,39 @@ mgrepl_hold_rows(uint64 table, mg_lock_mode mode, const mg_row_key *rows, int n,
 		add_to_batch(&batch, batch.table, mode, true);
 	for (int i = 0; i < n; i++)
 	{
-		add_row(&batch, &rows[i], mode == MG_LOCK_ROW_EXCLUSIVE, wait ? 0 : MG_LOCK_NOWAIT);
+		mg_lock_op	lock = lock_of_row(&rows[i], mode == MG_LOCK_ROW_EXCLUSIVE,
+									   wait ? 0 : MG_LOCK_NOWAIT);
+
+		if (is_escalated(table, mg_lock_strength_of(&lock)))
+			continue;
+		if (!add_row_or_escalate(&batch, &rows[i], &lock))
+			return false;
 		if (batch.n == MG_LOCK_REQUEST_MAX && !request_rows(&batch))
 			return false;
 	}
 	return request_rows(&batch);
 }
 
-/* Adds the rows whose tables are held in "mode".  Returns false if a full batch was refused. */
+/*
+ * Adds the rows whose tables are held in "mode".  Returns false if a full batch was refused, or if
+ * the budget is used up.  The regular request then decides about an escalation.
+ */
 static bool
 add_early(Batch *batch, mg_lock_mode mode, const mg_row_key *rows, int n, uint8 flags)
 {
 	for (int i = 0; i < n; i++)
 	{
+		mg_lock_op	lock = lock_of_row(&rows[i], true, flags);
+
 		if (i == 0 || rows[i].table != rows[i - 1].table)
 			batch->table = find(keys, (LockName) {rows[i].table, MG_LOCK_TABLE, 0});
-		if (batch->table == NULL || !covers(batch->table, mode) || needs_no_row_locks(batch->table))
+		if (batch->table == NULL || !covers(batch->table, mode) ||
+			needs_no_row_locks(batch->table) ||
+			is_escalated(rows[i].table, mg_lock_strength_of(&lock)))
 			continue;
-		add_row(batch, &rows[i], true, flags);
+		if (budget_for(batch) != MG_BUDGET_AVAILABLE)
+			return false;
+		add_row(batch, &rows[i], &lock);
 		if (batch->n == MG_LOCK_REQUEST_MAX && request_batch(batch) != MG_LOCK_RESULT_GRANTED)
 			return false;
 	}
@@ -350,6 +447,9 @@ mgrepl_claim_rows(const mg_row_key *rows, int n)
 {
 	Batch		batch;
 
+	/* A claim would pass the escalation. */
+	if (n == 0 || mgrepl_lock_meets_escalation(rows[0].table))
+		return;
 	batch.n = 0;
 	(void) add_early(&batch, MG_LOCK_ROW_EXCLUSIVE, rows, n, MG_LOCK_IF_FREE);
 	(void) request_batch(&batch);
@@ -367,9 +467,7 @@ mgrepl_try_rows(const mg_row_key *rows, int n, const mg_row_key *referenced, int
 		mgrepl_hold_table_if_free(referenced[i].table, MG_LOCK_ROW_SHARE);
 	batch.n = 0;
 	ok = add_early(&batch, MG_LOCK_ROW_EXCLUSIVE, rows, n, MG_LOCK_NOWAIT);
-	for (int i = 0; i < n_referenced && ok; i++)
-		ok = mgrepl_holds_many_rows(referenced[i].table) ||
-			add_early(&batch, MG_LOCK_ROW_SHARE, &referenced[i], 1, MG_LOCK_NOWAIT);
+	ok = ok && add_early(&batch, MG_LOCK_ROW_SHARE, referenced, n_referenced, MG_LOCK_NOWAIT);
 	if (!ok || request_batch(&batch) != MG_LOCK_RESULT_GRANTED)
 		pop_to(mark);
 	else
@@ -434,7 +532,8 @@ mgrepl_await_values(const mg_row_key *values, int n)
 bool
 mgrepl_holds_value(const mg_row_key *value)
 {
-	return holds_at_least(find(keys, row_name(value)), MG_LOCK_ACCESS_EXCLUSIVE);
+	return holds_at_least(find(keys, row_name(value)), MG_LOCK_ACCESS_EXCLUSIVE) ||
+		is_escalated(value->table, 1 << MG_LOCK_ACCESS_EXCLUSIVE);
 }
 
 bool
@@ -664,24 +763,35 @@ mgrepl_held_ahead_from(uint32 mark)
 {
 	ahead_at = mark;
 	ahead_end = n_held;
+	is_ahead_released = false;
 }
 
 bool
 mgrepl_held_ahead_reach(mg_key row)
 {
-	for (uint32 i = ahead_at; i < ahead_end; i++)
-		if (stack[i].table != NULL && stack[i].key->name.key == mg_key_get_hash(row))
-		{
-			ahead_at = i;
-			return n_held == ahead_end && i + 1 < ahead_end;
-		}
-	return false;
+	const HeldKey *key;
+
+	if (ahead_at >= ahead_end)
+		return false;
+	key = find(keys, (LockName) {mg_key_get_hash(row), MG_LOCK_ROW, 0});
+	if (key == NULL || key->position < ahead_at || key->position >= ahead_end ||
+		stack[key->position].key != key)
+		return false;
+	ahead_at = key->position;
+	return n_held == ahead_end && ahead_at + 1 < ahead_end;
 }
 
 void
 mgrepl_held_ahead_release(void)
 {
 	mgrepl_held_rows_release(ahead_at + 1);
+	is_ahead_released = true;
+}
+
+bool
+mgrepl_held_ahead_is_released(void)
+{
+	return is_ahead_released;
 }
 
 /* Subtransactions with higher numbers lie inside this one, and their locks are the last. */

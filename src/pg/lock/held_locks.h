@@ -4,8 +4,9 @@
  * A lock that the transaction holds already is not requested again.  Locks end with their
  * transaction or subtransaction.  A deadlock is ERROR 40P01.
  *
- * Rows are left to certification if this node has too many locks.  For other locks, that is an
- * error.
+ * Beyond the node's budget (pg/node/lock_budget.h), a large transaction escalates: it locks all
+ * rows of a table in the strength of its next row lock (core/lock/escalation.c).  While that is
+ * refused, it goes on with row locks, and finally leaves its further rows to certification.
  */
 #ifndef MGREPL_HELD_LOCKS_H
 #define MGREPL_HELD_LOCKS_H
@@ -18,15 +19,13 @@
 #include "core/writeset.h"
 #include "pg/lock/lock_request.h"
 
-#define MG_ROW_LOCKS_MAX			10000	/* in one table, before an escalation */
-#define MG_TRANSACTION_LOCKS_MAX	200000	/* of a transaction that cannot escalate */
-
 /* Does this process take cluster-wide locks now? */
 extern bool mgrepl_held_locks_apply(void);
 
 /*
  * Locks the table in "mode", then these rows with the strengths in their keys.  Unless "wait", it
- * returns false if another node holds one of the rows.  It always waits for the table.
+ * returns false if another node holds one of the rows.  It always waits for the table, and
+ * for an escalation of another node.
  */
 extern bool mgrepl_hold_rows(uint64 table, mg_lock_mode mode, const mg_row_key *rows, int n,
 							 bool wait);
@@ -89,20 +88,14 @@ extern void mgrepl_drop_session_lock(mg_lock_kind kind, uint64 key, mg_lock_mode
 extern void mgrepl_drop_session_locks(void);
 
 /*
- * Has the transaction locked as many rows of this table as it should?  It may then escalate, which
- * locks all rows (core/lock/escalation.c).  If that returns false, it goes on with row locks, and
- * may call again for each row.
- */
-extern bool mgrepl_holds_many_rows(uint64 table);
-extern bool mgrepl_escalate(uint64 table, bool may_wait);
-
-/*
  * The locks since "mark" are for rows that the statement has not reached yet.  The second function
  * notes that it has reached this row, and returns true if the third can release the later ones.
+ * The last function says whether that has happened since the first.
  */
 extern void mgrepl_held_ahead_from(uint32 mark);
 extern bool mgrepl_held_ahead_reach(mg_key row);
 extern void mgrepl_held_ahead_release(void);
+extern bool mgrepl_held_ahead_is_released(void);
 
 /* Would a lock on any further row of this table need no request? */
 extern bool mgrepl_holds_all_rows(uint64 table);

@@ -23,6 +23,7 @@
 #include "pg/patch/plan_nodes.h"
 #include "pg/shortcut/analysis.h"
 
+#define FIRST_ROWS		128		/* each batch has twice as many rows as the last, up to ... */
 #define BATCH_ROWS		(MG_LOCK_REQUEST_MAX - 1)
 #define ROUND_TRIPS_MIN	2		/* before a statement planned for one row reads ahead */
 
@@ -44,9 +45,11 @@ typedef struct Ahead
 	uint64		round_trips;	/* of the session, before the last batch */
 
 	MemoryContext context;		/* of the batch */
+	bool		is_locked_again;
+	int			size;			/* of "rows" */
 	int			n;
 	int			next;
-	TupleTableSlot *rows[BATCH_ROWS];
+	TupleTableSlot **rows;
 } Ahead;
 
 static dlist_head statements = DLIST_STATIC_INIT(statements);
@@ -73,7 +76,7 @@ may_read_ahead(const ModifyTableState *modify)
 
 /* ---- batches ---- */
 
-/* The caller's memory context must be the batch's. */
+/* Locks the rows that have not been returned.  The caller's memory context must be the batch's. */
 static void
 lock_existing_rows(const Ahead *ahead)
 {
@@ -82,7 +85,7 @@ lock_existing_rows(const Ahead *ahead)
 	TupleTableSlot *rows[BATCH_ROWS];
 	int			n = 0;
 
-	for (int i = 0; i < ahead->n; i++)
+	for (int i = ahead->next; i < ahead->n; i++)
 	{
 		bool		isnull;
 		Datum		tid = ExecGetJunkAttribute(ahead->rows[i], target->ri_RowIdAttNo, &isnull);
@@ -125,7 +128,10 @@ read_batch(Ahead *ahead, PlanState *source)
 											   ALLOCSET_DEFAULT_SIZES);
 	MemoryContextReset(ahead->context);
 	ahead->n = ahead->next = 0;
-	while (ahead->n < BATCH_ROWS && mgrepl_sequence_first_draws() == first_draws &&
+	ahead->is_locked_again = false;
+	ahead->size = ahead->size == 0 ? FIRST_ROWS : Min(2 * ahead->size, BATCH_ROWS);
+	ahead->rows = MemoryContextAlloc(ahead->context, ahead->size * sizeof(TupleTableSlot *));
+	while (ahead->n < ahead->size && mgrepl_sequence_first_draws() == first_draws &&
 		   MemoryContextMemAllocated(ahead->context, false) < (Size) work_mem * 1024)
 	{
 		TupleTableSlot *row = ahead->next_row(source);
@@ -156,6 +162,20 @@ read_batch(Ahead *ahead, PlanState *source)
 	MemoryContextSwitchTo(caller);
 }
 
+/*
+ * After a wait for a local transaction, each remaining row would need a request of its own.  This
+ * happens once in a batch, because all of its rows may be in use.
+ */
+static void
+lock_again(Ahead *ahead)
+{
+	MemoryContext caller = MemoryContextSwitchTo(ahead->context);
+
+	ahead->is_locked_again = true;
+	lock_existing_rows(ahead);
+	MemoryContextSwitchTo(caller);
+}
+
 static Ahead *
 find_statement(const PlanState *source)
 {
@@ -183,6 +203,9 @@ next_of_batch(Ahead *ahead, PlanState *source)
 		ahead->stage = may_read_ahead(ahead->modify) ? AHEAD_ALLOWED : AHEAD_FORBIDDEN;
 	if (ahead->stage == AHEAD_ALLOWED && ahead->next == ahead->n && (begins || round_trips > 0))
 		read_batch(ahead, source);
+	else if (ahead->next < ahead->n && ahead->modify->operation != CMD_INSERT &&
+			 !ahead->is_locked_again && mgrepl_held_ahead_is_released())
+		lock_again(ahead);
 	if (ahead->next < ahead->n)
 		return ahead->rows[ahead->next++];
 	return ahead->stage == AHEAD_AT_END ? NULL : ahead->next_row(source);
@@ -218,8 +241,7 @@ mgrepl_lock_ahead_watch(QueryDesc *query)
 	if (!IsA(query->planstate, ModifyTableState))
 		return;
 	source = outerPlanState(query->planstate);
-	ahead = MemoryContextAlloc(query->estate->es_query_cxt, sizeof(Ahead));
-	memset(ahead, 0, offsetof(Ahead, rows));
+	ahead = MemoryContextAllocZero(query->estate->es_query_cxt, sizeof(Ahead));
 	ahead->end = (MemoryContextCallback) {.func = statement_ends,.arg = ahead};
 	ahead->modify = (ModifyTableState *) query->planstate;
 	ahead->round_trips = mgrepl_lock_round_trips;

@@ -180,6 +180,12 @@ mgrepl_lock_meets_strong(uint64 table, mg_lock_mode mode)
 	return meets || mgrepl_order_committed() < pg_atomic_read_u64(&state->strong_after);
 }
 
+bool
+mgrepl_lock_meets_escalation(uint64 table)
+{
+	return (pg_atomic_read_u32(&strong_of(table)->strong_modes) & MG_ROWS_ESCALATED) != 0;
+}
+
 /*
  * Returns true if these locks can be claimed without a request, and then counts them.  A table lock
  * can only be the first.
@@ -201,8 +207,11 @@ may_claim(const mg_lock_op *locks, int n, uint64 *after)
 	{
 		mg_scope_level level;
 
-		if (!mgrepl_lock_is_kept(&locks[i], after, &level))
+		if (mgrepl_lock_meets_escalation(locks[i].table) ||
+			!mgrepl_lock_is_kept(&locks[i], after, &level))
 			return false;
+		pg_read_barrier();
+		*after = Max(*after, pg_atomic_read_u64(&strong_of(locks[i].table)->strong_after));
 		n_kept[level]++;
 	}
 	mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_WEAK_TABLE_LOCK, locks[0].kind == MG_LOCK_TABLE);
@@ -220,7 +229,8 @@ append(mg_lock_op *lock, mg_lock_op_type type)
 	lock->pid = MyProc->lockGroupLeader != NULL ? MyProc->lockGroupLeader->pid : MyProcPid;
 	lock->value = database;
 	lock->tag = ++slot->last_tag;
-	slot->ops[slot->n++] = *lock;
+	slot->ops[slot->n] = *lock;
+	slot->ops[slot->n++].flags &= ~MG_LOCK_IF_FREE;
 }
 
 static bool
@@ -238,26 +248,69 @@ claim_if_free(mg_lock_op *lock)
 	return is_free;
 }
 
-/* Returns true if the locks needed no request. */
+/*
+ * Appends some locks of a request to the slot.  They are claimed if that is possible and "claims"
+ * says that the earlier ones were.  Returns true in that case.
+ */
 static bool
-post(mg_lock_op *locks, int n, uint64 *after)
+post_piece(mg_lock_op *locks, int n, bool claims, bool is_last, uint64 *after)
 {
 	bool		is_free = (locks[0].flags & MG_LOCK_IF_FREE) != 0;
-	bool		claims;
+	bool		is_filling;
+	uint64		kept_after = 0;
 
 	make_room(n);
-	claims = may_claim(locks, n, after);
+	claims = claims && may_claim(locks, n, &kept_after);
+	if (claims)
+		*after = Max(*after, kept_after);
 	for (int i = 0; i < n; i++)
 	{
 		if (claims && locks[i].kind == MG_LOCK_ROW)
 			locks[i].flags &= ~MG_LOCK_NEW;
 		append(&locks[i], claims || is_free ? MG_LOCK_CLAIM : MG_LOCK_ACQUIRE);
 	}
-	slot->ops[slot->n - 1].flags |= MG_LOCK_LAST;
+	if (is_last)
+		slot->ops[slot->n - 1].flags |= MG_LOCK_LAST;
+	is_filling = slot->n >= MG_LOCK_SLOT_PIECE && slot->n - n < MG_LOCK_SLOT_PIECE;
 	SpinLockRelease(&slot->mutex);
-	if (is_free && !claims)
+
+	/* The provider empties the slot while the session goes on, so that a batch need not wait. */
+	if (is_filling)
+		mgrepl_lock_slot_notify();
+	else if (is_free && !claims)
 		mgrepl_lock_slot_notify_soon();
-	if (claims || is_free)
+	return claims || is_free;
+}
+
+/* The wait for room can be canceled, so the pieces that were posted must then be withdrawn. */
+static bool
+post_pieces(mg_lock_op *locks, int n, uint64 *after)
+{
+	uint64		first_tag = slot->last_tag + 1;
+	volatile bool claims = true;
+
+	PG_TRY();
+	{
+		for (int i = 0; i < n; i += MG_LOCK_SLOT_PIECE)
+			claims = post_piece(locks + i, Min(n - i, MG_LOCK_SLOT_PIECE), claims,
+								n - i <= MG_LOCK_SLOT_PIECE, after);
+	}
+	PG_CATCH();
+	{
+		release(first_tag, 0);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	return claims;
+}
+
+/* Returns true if the locks needed no request. */
+static bool
+post(mg_lock_op *locks, int n, uint64 *after)
+{
+	*after = 0;
+	if (n <= MG_LOCK_SLOT_PIECE ? post_piece(locks, n, true, true, after) :
+		post_pieces(locks, n, after))
 		return true;
 	mgrepl_lock_round_trips++;
 	mgrepl_count(MG_COUNTER_LOCK_REQUESTS, 1);
@@ -334,7 +387,7 @@ take_grant(Request *request, const mg_lock_op *grant)
 {
 	const mg_lock_op *last = &request->locks[request->n - 1];
 
-	request->after = grant->value;
+	request->after = Max(request->after, grant->value);
 	if (last->kind != MG_LOCK_ROW)
 		return;
 	if (grant->key != 0)
@@ -365,10 +418,13 @@ wait_for_answer(Request *request)
 		answer = slot->answer;
 		request->generation = slot->answer_generation;
 		SpinLockRelease(&slot->mutex);
+
+		/* After a restart, an answer may cover only the last pieces of the request. */
+		if (pg_atomic_read_u32(&mgrepl_lock_shared->restarts) != request->restarts)
+			return false;
 		if (answer.tag == request->locks[request->n - 1].tag)
 			break;
-		if (pg_atomic_read_u32(&mgrepl_lock_shared->restarts) != request->restarts ||
-			gives_up(request))
+		if (gives_up(request))
 			return false;
 		if (now_us >= check_us)
 		{
@@ -495,6 +551,14 @@ accept_fenced(const Request *request)
 	return true;
 }
 
+/* A row waits for an escalation even with NOWAIT, so lock_timeout must apply then. */
+static bool
+may_wait(const mg_lock_op *lock)
+{
+	return (lock->flags & MG_LOCK_NOWAIT) == 0 ||
+		(lock->kind == MG_LOCK_ROW && mgrepl_lock_meets_escalation(lock->table));
+}
+
 MgLockResult
 mgrepl_lock_request(mg_lock_op *locks, int n)
 {
@@ -513,7 +577,7 @@ mgrepl_lock_request(mg_lock_op *locks, int n)
 		claims = post(locks, n, &request.after);
 		if (claims && mgrepl_order_committed() >= request.after)
 			return MG_LOCK_RESULT_GRANTED;
-		if (request.since_us == 0 && (locks[0].flags & MG_LOCK_NOWAIT) == 0)
+		if (request.since_us == 0 && may_wait(&locks[0]))
 			request.since_us = mg_clock_monotonic_us();
 		answered = complete_or_abandon(&request, claims);
 		if (answered && request.result == MG_LOCK_RESULT_GRANTED &&

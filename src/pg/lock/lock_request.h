@@ -13,13 +13,13 @@
 
 #include "core/lock/op.h"
 
-#define MG_LOCK_REQUEST_MAX		129		/* a table and 128 rows */
+#define MG_LOCK_REQUEST_MAX		1025	/* a table and 1,024 rows */
 
 /*
  * With this flag, a weak table lock is taken only if that needs no request and no wait.  Rows are
- * assumed to be free: the leader is told, but not asked.
+ * assumed to be free: the leader is told, but not asked.  The flag itself is not sent.
  */
-#define MG_LOCK_IF_FREE			0x80
+#define MG_LOCK_IF_FREE			MG_LOCK_GRANTED
 
 typedef enum MgLockResult
 {
@@ -51,6 +51,9 @@ extern int	mgrepl_lock_wait_limit_ms;
  */
 extern bool mgrepl_lock_any_strong(void);
 extern bool mgrepl_lock_meets_strong(uint64 table, mg_lock_mode mode);
+
+/* Could a row lock in this table have to wait for an escalation? */
+extern bool mgrepl_lock_meets_escalation(uint64 table);
 
 /* Counts the requests that this session has sent to the leader. */
 extern uint64 mgrepl_lock_round_trips;

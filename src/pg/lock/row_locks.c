@@ -13,7 +13,6 @@
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
 #include "storage/procarray.h"
-#include "utils/acl.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -43,14 +42,6 @@ static uint32 speculative_mark;
 
 static TimestampTz deferring_statement = 0;
 
-/* What happens when the transaction has locked many rows of the table */
-typedef enum Excess
-{
-	EXCESS_UNLOCKED = 0,		/* further rows are left to certification */
-	EXCESS_ESCALATES,
-	EXCESS_ESCALATES_IF_FREE
-} Excess;
-
 bool
 mgrepl_row_locks_apply(Relation rel)
 {
@@ -58,41 +49,16 @@ mgrepl_row_locks_apply(Relation rel)
 		rel->rd_createSubid == InvalidSubTransactionId && mgrepl_capture_is_installed(rel);
 }
 
-/* As LOCK TABLE requires.  The queries of foreign keys run with the privileges of the owner. */
+/* Returns false if the rows get no locks. */
 static bool
-may_lock_table(Relation rel)
+begin_work(MgRowLocks *work, Relation rel)
 {
-	return !InNoForceRLSOperation() &&
-		pg_class_aclcheck(RelationGetRelid(rel), GetUserId(),
-						  ACL_UPDATE | ACL_DELETE | ACL_TRUNCATE) == ACLCHECK_OK;
-}
-
-/*
- * Returns false if the rows get no locks.  Plain insertions and their foreign key checks never lock
- * a whole table: parallel loads would wait for each other, and a conflict fails one of the two
- * transactions in any case.
- */
-static bool
-begin_work(MgRowLocks *work, Relation rel, Excess excess)
-{
-	uint64		table;
-
 	*work = (MgRowLocks) {.rel = rel,.mark = mgrepl_held_locks_mark()};
 	if (!mgrepl_row_locks_apply(rel))
 		return false;
 	mgrepl_shortcut_before_row(rel);
 	work->keys = mgrepl_relation_get(rel)->keys;
-	table = mgrepl_keys_table(work->keys);
-	if (mgrepl_holds_all_rows(table))
-		return false;
-	if (excess == EXCESS_UNLOCKED && mgrepl_holds_many_rows(table))
-	{
-		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_EXCESS_ROWS, 1);
-		return false;
-	}
-	if (excess != EXCESS_UNLOCKED && mgrepl_holds_many_rows(table) &&
-		((may_lock_table(rel) && mgrepl_escalate(table, excess == EXCESS_ESCALATES)) ||
-		 work->mark >= MG_TRANSACTION_LOCKS_MAX))
+	if (mgrepl_holds_all_rows(mgrepl_keys_table(work->keys)))
 		return false;
 	work->context = AllocSetContextCreate(CurrentMemoryContext, "mgrepl row locks",
 										  ALLOCSET_DEFAULT_SIZES);
@@ -268,7 +234,7 @@ void
 mgrepl_row_locks_before_insert(MgRowLocks *work, Relation rel, TupleTableSlot **rows, int n,
 							   bool is_speculative)
 {
-	if (begin_work(work, rel, is_speculative ? EXCESS_ESCALATES : EXCESS_UNLOCKED))
+	if (begin_work(work, rel))
 	{
 		for (int i = 0; i < n; i++)
 			list_new_row(work, rows[i], true, is_speculative);
@@ -287,7 +253,7 @@ mgrepl_row_locks_before_change(MgRowLocks *work, Relation rel, ItemPointer tid,
 {
 	TupleTableSlot *old_row;
 
-	if (!begin_work(work, rel, EXCESS_ESCALATES))
+	if (!begin_work(work, rel))
 		return;
 	old_row = table_slot_create(rel, NULL);
 	if (table_tuple_fetch_row_version(rel, tid, SnapshotAny, old_row))
@@ -341,7 +307,7 @@ mgrepl_row_locks_prefetch(Relation rel, CmdType command, TupleTableSlot **rows, 
 {
 	MgRowLocks	work;
 
-	if (!begin_work(&work, rel, command == CMD_INSERT ? EXCESS_UNLOCKED : EXCESS_ESCALATES))
+	if (!begin_work(&work, rel))
 		return;
 	for (int i = 0; i < n; i++)
 		if (command == CMD_INSERT)
@@ -360,7 +326,7 @@ mgrepl_row_locks_await_values(Relation rel, TupleTableSlot *row, const List *arb
 {
 	MgRowLocks	work;
 
-	if (!begin_work(&work, rel, EXCESS_UNLOCKED))
+	if (!begin_work(&work, rel))
 		return false;
 	mgrepl_unlocked_stop();
 	mgrepl_keys_existing(work.keys, row, arbiters, &work.list);
@@ -445,15 +411,12 @@ mgrepl_row_locks_lock(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTab
 					  CommandId command, LockTupleMode mode, LockWaitPolicy policy, uint8 flags,
 					  TM_FailureData *failure)
 {
-	Excess		excess = policy == LockWaitBlock ? EXCESS_ESCALATES : EXCESS_ESCALATES_IF_FREE;
 	uint32		mark = mgrepl_held_locks_mark();
 	TM_Result	result;
 	MgRowLocks	work;
 	bool		checks_key = mode == LockTupleKeyShare && InNoForceRLSOperation();
 
-	if (checks_key)
-		excess = EXCESS_UNLOCKED;
-	while (begin_work(&work, rel, excess))
+	while (begin_work(&work, rel))
 	{
 		bool		granted = lock_newest(&work, *tid, strength_of(mode), policy == LockWaitBlock);
 
@@ -484,7 +447,7 @@ mgrepl_row_locks_lock(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTab
 
 	/* A transaction of this node may have changed the key while the heap waited for it. */
 	if (result == TM_Ok && failure->traversed && policy == LockWaitBlock &&
-		begin_work(&work, rel, excess))
+		begin_work(&work, rel))
 	{
 		(void) lock_newest(&work, row->tts_tid, strength_of(mode), true);
 		end_work(&work);

@@ -53,6 +53,7 @@ mgrepl_lock_slots_shmem_init(void)
 		return;
 	memset(s, 0, offsetof(MgLockShared, list));
 	pg_atomic_init_u32(&s->used, 0);
+	pg_atomic_init_u32(&s->n_locks, 0);
 	for (int i = 0; i < MG_HOT_SLOTS; i++)
 		pg_atomic_init_u64(&s->hot_since[i], 0);
 	pg_atomic_init_u32(&s->polls, 0);

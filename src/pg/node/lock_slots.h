@@ -18,7 +18,9 @@
 #include "core/lock/keeper.h"
 
 #define MG_HOT_SLOTS			16384
-#define MG_LOCK_SLOT_OPS		160
+#define MG_LOCK_SLOT_OPS		320
+#define MG_LOCK_SLOT_PIECE		156 /* the most that a session appends at once; with so many in its
+									 * slot, it wakes the provider */
 #define MG_LOCK_SLOT_RESERVE	4	/* for RELEASE, which cannot wait */
 
 typedef struct MgLockSlot
@@ -48,10 +50,11 @@ typedef struct MgStrongLocks
 	pg_atomic_uint64 strong_after;	/* written first */
 } MgStrongLocks;
 
-/* Only the provider writes the atomic fields, except "used" and "due". */
+/* Only the provider writes the atomic fields, except "used", "n_locks" and "due". */
 typedef struct MgLockShared
 {
 	pg_atomic_uint32 used;		/* a session has used its slot */
+	pg_atomic_uint32 n_locks;	/* of large transactions (lock_budget.h) */
 	pg_atomic_uint32 polls;		/* the provider will read "due" within a millisecond */
 	pg_atomic_uint32 restarts;	/* when it changes, open requests are lost */
 	pg_atomic_uint32 n_strong;	/* entries of "tables" with strong modes */

@@ -173,6 +173,7 @@ must($_, 'ROLLBACK') for $two, $neighbor;
 is(outcome($one->finish), '', '... and then continues');
 
 # ---- escalation ----
+must($one, 'SET mgrepl.lock_memory = ' . 256 * 10_000);
 must($one, 'BEGIN; ' . bump('= 1'));
 ok(start_waiting($watcher, $two, bump('= 1')), 'a writer waits for the first row of a batch');
 must($one, bump('<= 10300'));

@@ -28,7 +28,10 @@ my $conf = "max_prepared_transactions = 20\ndeadlock_timeout = 200ms\nclient_min
 $conf .= "max_locks_per_transaction = 128\n";
 
 my $plain = MgCluster->lone_server(without_library => 1, conf => "wal_level = logical\n$conf");
-my $cluster = MgCluster->new(mode => 'transparent', calm => 1, conf => $MgStream::conf . $conf);
+
+# The workloads' batches exceed this budget.
+my $cluster = MgCluster->new(mode => 'transparent', calm => 1,
+	conf => $MgStream::conf . $conf . "mgrepl.lock_memory = 2500kB\n");
 $_->sql(1, 'CREATE ROLE app LOGIN') for $plain, $cluster;
 MgStream::create($_) for $plain, $cluster;
 
@@ -118,9 +121,10 @@ sub total { my ($name) = @_; return sum map { $cluster->status($_, $name) } $clu
 
 sub check_shortcuts
 {
-	# The counter of writes by key exists only for programs that read it.
+	# The counter of writes by key exists only for programs that read it.  Excess rows can cause an
+	# error that one server does not have, so test 740 covers them.
 	my @names = split /\n/, $cluster->sql(1, q{SELECT name FROM mgrepl.status
-		WHERE name ~ '^shortcut_' AND name <> 'shortcut_write_by_key'});
+		WHERE name ~ '^shortcut_' AND name NOT IN ('shortcut_write_by_key', 'shortcut_excess_rows')});
 
 	ok(@names > 0, 'the shortcuts have counters');
 	push @names, 'wal_writer_deferrals' if $cluster->sql(1, 'SHOW server_version_num') < 170_000;
