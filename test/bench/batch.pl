@@ -69,7 +69,9 @@ sub private_mb
 {
 	my ($pid) = @_;
 	open my $status, '<', "/proc/$pid/status" or return 0;
-	return max(0, map { /^RssAnon:\s*(\d+)/ ? $1 / 1024 : () } <$status>);
+	my @lines = <$status>;
+	close $status;
+	return max(0, map { /^RssAnon:\s*(\d+)/ ? $1 / 1024 : () } @lines);
 }
 
 # Runs SQL, and returns the peak memory of the cluster's processes meanwhile.

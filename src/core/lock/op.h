@@ -52,7 +52,7 @@ typedef enum mg_lock_kind
 #define MG_LOCK_SOFT		0x20	/* in BLOCKS: the wait ends if this slot yields;
 									 * in a table lock: an escalation */
 #define MG_LOCK_BARRIER		0x40	/* waits only for the present holders, and blocks nobody */
-#define MG_LOCK_ADDS		0x80	/* of a row lock: its value is added, so the row is not visible */
+#define MG_LOCK_ADDS		0x80	/* of a row lock: the value is being added */
 
 /*
  * Row locks reuse a flag that has no other meaning for them.  Release 1.6 also sets 0x08 on them,
@@ -193,7 +193,7 @@ mg_lock_is_strong(const mg_lock_op *op)
 		(op->flags & MG_LOCK_BARRIER) == 0;
 }
 
-/* See escalation.c. */
+/* See strength.c and escalation.c. */
 static inline bool
 mg_lock_is_escalation(const mg_lock_op *op)
 {
@@ -231,8 +231,8 @@ mg_lock_op_is_lock(const mg_lock_op *op)
 extern bool mg_lock_op_ends(const mg_lock_op *op, const mg_lock_op *lock);
 
 /*
- * Must the search for such locks, which begins at the slot's newest lock, go on to this one?  "next"
- * is the lock after it, or NULL.  A large transaction thus pays only for the locks that it releases.
+ * Must the search for such locks, which begins at the slot's newest lock, go on to this one?
+ * "next" is the lock after it, or NULL.  A release thus does not visit the older locks of a batch.
  */
 static inline bool
 mg_lock_op_reaches(const mg_lock_op *op, const mg_lock_op *lock, const mg_lock_op *next)

@@ -268,7 +268,7 @@ typedef enum mg_waits
 extern bool mg_locker_waits_for(mg_lock_table *t, mg_locker *from, const mg_locker *to,
 								mg_waits waits);
 
-/* ---- escalation.c ---- */
+/* ---- strength.c ---- */
 
 /* A row lock waits for an escalation even with NOWAIT, because its row is probably free. */
 static inline bool
@@ -289,6 +289,8 @@ extern bool mg_escalation_conflicts(const mg_lock *lock, const mg_lock *other);
 /* Does another member hold or await a narrow escalation that conflicts with these strengths? */
 extern bool mg_escalation_excludes(const mg_lock_table *t, int member, uint64_t table,
 								   uint16_t strengths);
+
+/* ---- escalation.c ---- */
 
 /* As mg_lock_blocker(), for those conflicts.  Sets *is_refused if the lock must not wait. */
 extern const mg_lock *mg_escalation_blocker(mg_lock_table *t, const mg_lock *lock,

@@ -27,7 +27,7 @@
 
 #define LOCKS_KEPT			1024	/* a larger transaction frees the memory */
 #define ESCALATION_INTERVAL	2000	/* rows between two attempts */
-#define KIND_ESCALATION		0xff	/* an escalation replaces no table lock, so it has its own name */
+#define KIND_ESCALATION		0xff	/* an escalation must not count as a table lock */
 
 typedef struct LockName
 {

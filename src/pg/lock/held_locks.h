@@ -5,7 +5,7 @@
  * transaction or subtransaction.  A deadlock is ERROR 40P01.
  *
  * Beyond the node's budget (pg/node/lock_budget.h), a large transaction escalates: it locks all
- * rows of a table in the strength of its next row lock (core/lock/escalation.c).  While that is
+ * rows of a table in the strength of its next row lock (core/lock/strength.c).  While that is
  * refused, it goes on with row locks, and finally leaves its further rows to certification.
  */
 #ifndef MGREPL_HELD_LOCKS_H

@@ -24,7 +24,14 @@ CREATE TABLE child (id int PRIMARY KEY, t int REFERENCES t)});
 my ($watcher, $batch, $neighbor, $other) = map { $c->session($_) } 2, 2, 2, 3;
 
 sub escalations { return $c->status(2, 'shortcut_escalation'); }
-sub roll_back   { must($_, 'ROLLBACK') for @_; return wait_released($watcher); }
+
+sub roll_back
+{
+	my (@sessions) = @_;
+
+	must($_, 'ROLLBACK') for @sessions;
+	return wait_released($watcher);
+}
 
 # ---- within the budget ----
 must($other, 'BEGIN; UPDATE big SET v = 1 WHERE id BETWEEN 20001 AND 32000');
