@@ -8,6 +8,7 @@
 # `test/bench/sql batch` runs it.
 #
 #   BENCH_ROWS="100000 1000000"  the sizes of the batches
+#   BENCH_PART=batch_failover    only that, or batch_time with batch_memory
 #   MG_RELEASE_COPT=-O2          how release 1.6 is compiled; it should match this build
 
 use strict;
@@ -27,6 +28,7 @@ require(dirname(__FILE__) . '/delay.pl');
 
 Test::More->builder->output(\*STDOUT);
 my @sizes = split ' ', $ENV{BENCH_ROWS} || '100000 1000000';
+my %part  = map { $_ => 1 } split ' ', $ENV{BENCH_PART} || 'batch_time batch_failover';
 my ($round_trip_ms, $patience_s) = (1.5, 600);
 
 # The relay of delay.pl asks for its ports, which are those of the nodes.
@@ -114,8 +116,8 @@ sub failover_pause
 	my ($batch, $writer) = map { $c->session($origin) } 1, 2;
 
 	run_sampled($c, $batch, "BEGIN; UPDATE big SET v = v + 1 WHERE id <= $rows");
-	$c->kill_node($leader);
 	my $began = time;
+	$c->kill_node($leader);
 	1 until $writer->run('BEGIN; UPDATE small SET n = n + 1; COMMIT')->{ok}
 	  || time > $began + $patience_s;
 	my $seconds = time - $began;
@@ -141,7 +143,7 @@ my $release = MgRelease->new('1.6');
 my ($old, $old_network) = start_cluster($release);
 my ($new, $new_network) = start_cluster();
 
-for my $rows (@sizes)
+for my $rows ($part{batch_time} ? @sizes : ())
 {
 	my ($before, $now) = map { lone_batch($_, $rows) } $old, $new;
 
@@ -151,7 +153,7 @@ for my $rows (@sizes)
 }
 my $usual = failover_pause($old, 0, sub { $release->start($old, @_) });
 $old->node($_)->stop('immediate') for $old->all;
-for my $rows (@sizes)
+for my $rows ($part{batch_failover} ? @sizes : ())
 {
 	my $pause = failover_pause($new, $rows, sub { $new->node(@_)->start });
 
