@@ -116,6 +116,7 @@ sub failover_pause
 	my ($batch, $writer) = map { $c->session($origin) } 1, 2;
 
 	run_sampled($c, $batch, "BEGIN; UPDATE big SET v = v + 1 WHERE id <= $rows");
+	die "the leader has changed during the batch\n" if $c->leader($origin) != $leader;
 	my $began = time;
 	$c->kill_node($leader);
 	1 until $writer->run('BEGIN; UPDATE small SET n = n + 1; COMMIT')->{ok}
