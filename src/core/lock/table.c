@@ -57,23 +57,47 @@ count_strong(mg_lock_table *t, const mg_lock_op *op, bool is_added)
 /* ---- objects ---- */
 
 static void
+insert_chain(mg_lock_table *t, mg_lock_object *chain)
+{
+	while (chain != NULL)
+	{
+		mg_lock_object *object = chain;
+
+		chain = object->chain;
+		object->chain = NULL;
+		*mg_lock_object_link(t, object->kind, object->key) = object;
+	}
+}
+
+/* Adds one bucket.  To move a large batch's objects all at once would stall the leader. */
+static void
+split_bucket(mg_lock_table *t)
+{
+	mg_lock_object *chain = t->buckets[t->n_split];
+
+	if (t->n_split == 0)
+		t->buckets = (mg_lock_object **) mg_realloc((void *) t->buckets,
+													2 * t->n_buckets * sizeof(mg_lock_object *));
+	t->buckets[t->n_split] = t->buckets[t->n_buckets + t->n_split] = NULL;
+	if (++t->n_split == t->n_buckets)
+	{
+		t->n_buckets *= 2;
+		t->n_split = 0;
+	}
+	insert_chain(t, chain);
+}
+
+static void
 resize_buckets(mg_lock_table *t, size_t n)
 {
 	mg_lock_object **old = t->buckets;
-	size_t		n_old = t->n_buckets;
+	size_t		n_old = t->n_buckets + t->n_split;
 
 	t->n_buckets = n;
-	t->buckets = (mg_lock_object **) mg_alloc(t->n_buckets * sizeof(mg_lock_object *));
+	t->n_split = 0;
+	t->buckets = (mg_lock_object **) mg_alloc(n * sizeof(mg_lock_object *));
 	for (size_t i = 0; i < n_old; i++)
-		while (old[i] != NULL)
-		{
-			mg_lock_object *object = old[i];
-			size_t		bucket = mg_lock_hash(t, object->kind, object->key) & (n - 1);
-
-			old[i] = object->chain;
-			object->chain = t->buckets[bucket];
-			t->buckets[bucket] = object;
-		}
+		insert_chain(t, old[i]);
 	mg_free((void *) old);
 }
 
@@ -95,8 +119,8 @@ mg_lock_enqueue(mg_lock_table *t, mg_lock *lock)
 	mg_lock_object *object;
 
 	MG_ASSERT(lock->object == NULL && !lock->granted);
-	if (t->n_objects >= t->n_buckets)
-		resize_buckets(t, 2 * t->n_buckets);
+	if (t->n_objects >= t->n_buckets + t->n_split)
+		split_bucket(t);
 	link = mg_lock_object_link(t, lock->op.kind, lock->op.key);
 	if (*link == NULL)
 	{

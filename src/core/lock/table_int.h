@@ -115,7 +115,8 @@ struct mg_lock_table
 	bool		fenced_open;
 
 	mg_lock_object **buckets;
-	size_t		n_buckets;		/* a power of two */
+	size_t		n_buckets;		/* a power of two ... */
+	size_t		n_split;		/* ... of which so many are split in two (linear hashing) */
 	size_t		n_objects;
 	uint32_t	n_escalations;	/* narrow ones, held or awaited */
 	mg_locker  *first_waiting;
@@ -145,8 +146,11 @@ mg_table_state_of(mg_lock_table *t, uint64_t table)
 static inline mg_lock_object **
 mg_lock_object_link(const mg_lock_table *t, uint8_t kind, uint64_t key)
 {
-	mg_lock_object **link = &t->buckets[mg_lock_hash(t, kind, key) & (t->n_buckets - 1)];
+	uint64_t	hash = mg_lock_hash(t, kind, key);
+	size_t		bucket = hash & (t->n_buckets - 1);
+	mg_lock_object **link;
 
+	link = &t->buckets[bucket < t->n_split ? hash & (2 * t->n_buckets - 1) : bucket];
 	while (*link != NULL && ((*link)->key != key || (*link)->kind != kind))
 		link = &(*link)->chain;
 	return link;
