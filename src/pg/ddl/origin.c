@@ -477,6 +477,21 @@ is_about_new_temporary(Node *parsetree)
 	}
 }
 
+/*
+ * Runs a REASSIGN OWNED from a role to itself.  PostgreSQL would lock the role's tables and rewrite
+ * the rows of its types, which is unsafe without their keys.  Without a former owner, it only
+ * checks the user's privileges.
+ */
+static void
+call_without_former_owners(const DdlCall *call)
+{
+	DdlCall		check = *call;
+
+	check.pstmt = copyObject(call->pstmt);
+	castNode(ReassignOwnedStmt, check.pstmt->utilityStmt)->roles = NIL;
+	call_expecting_nothing(&check);
+}
+
 static void
 run_planned(const DdlCall *call, DdlPlan *plan)
 {
@@ -488,7 +503,9 @@ run_planned(const DdlCall *call, DdlPlan *plan)
 	switch (plan->what)
 	{
 		case DDL_LOCAL:
-			if (plan->nothing)
+			if (plan->nothing && IsA(call->pstmt->utilityStmt, ReassignOwnedStmt))
+				call_without_former_owners(call);
+			else if (plan->nothing)
 				call_expecting_nothing(call);
 			else
 			{

@@ -117,6 +117,7 @@ static const DdlStatementType statement_types[] = {
 	},
 	[T_ReassignOwnedStmt] = {
 		.what = DDL_REPLICATED,
+		.is_noop = mgrepl_ddl_noop_reassign_owned,
 		.everything = true,
 		.before = mgrepl_ddl_before_reassign_owned,
 	},

@@ -18,7 +18,7 @@ my $c = MgCluster->new(
 	setup => <<'SQL');
 CREATE ROLE team; CREATE ROLE guest; CREATE ROLE heir; CREATE ROLE leaver; CREATE ROLE unused;
 CREATE ROLE payroll; CREATE ROLE billing IN ROLE payroll;
-GRANT CREATE ON SCHEMA public TO team, leaver;
+GRANT CREATE ON SCHEMA public TO team, leaver, payroll;
 CREATE SCHEMA theirs AUTHORIZATION leaver;
 SET ROLE team;
 CREATE TABLE stock (id int PRIMARY KEY, n int);
@@ -98,6 +98,14 @@ waits($_, 'DROP ROLE unused', 'ALTER ROLE unused RENAME TO used')
 
 # ---- DROP OWNED and REASSIGN OWNED ----
 passes('SET LOCAL ROLE guest; SELECT lo_create(0); REASSIGN OWNED BY guest TO guest', $write, $migrate);
+passes(
+	'REASSIGN OWNED BY payroll TO payroll; REASSIGN OWNED BY leaver TO leaver',
+	'SET ROLE billing; CREATE VIEW invoices AS SELECT 1; DROP VIEW invoices',
+	q{SET ROLE leaver; ALTER TYPE theirs.item_kind RENAME TO kind; ALTER TYPE theirs.kind RENAME TO item_kind},
+	'REASSIGN OWNED BY unused TO heir');
+is(outcome($other->run('SET ROLE guest; REASSIGN OWNED BY team TO team')),
+	'42501', 'reassigning to the same role needs its privileges');
+must($other, 'RESET ROLE');
 for my $held ('REASSIGN OWNED BY leaver TO heir', 'DROP OWNED BY leaver')
 {
 	passes($held, $write, 'SET ROLE team; SELECT lo_create(0)', 'CREATE ROLE brief; DROP ROLE brief',

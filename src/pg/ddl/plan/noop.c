@@ -1,11 +1,14 @@
 /*
- * pg/ddl/plan/noop.c - recognizes statements whose IF [NOT] EXISTS finds nothing to do.
+ * pg/ddl/plan/noop.c - recognizes statements that have nothing to do.
  */
 #include "postgres.h"
 
+#include "catalog/catalog.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
 #include "commands/dbcommands.h"
 #include "commands/extension.h"
+#include "utils/acl.h"
 #include "utils/lsyscache.h"
 
 #include "pg/catalog/ddl_local.h"
@@ -100,4 +103,18 @@ mgrepl_ddl_noop_create_index(Node *parsetree)
 
 	return OidIsValid(relid) && stmt->idxname != NULL &&
 		OidIsValid(get_relname_relid(stmt->idxname, get_rel_namespace(relid)));
+}
+
+/* Is the new owner the only former one?  PostgreSQL refuses that for a pinned role. */
+bool
+mgrepl_ddl_noop_reassign_owned(Node *parsetree)
+{
+	ReassignOwnedStmt *stmt = castNode(ReassignOwnedStmt, parsetree);
+	Oid			owner = get_rolespec_oid(stmt->newrole, true);
+	ListCell   *cell;
+
+	foreach(cell, stmt->roles)
+		if (get_rolespec_oid(lfirst_node(RoleSpec, cell), true) != owner)
+			return false;
+	return OidIsValid(owner) && !IsPinnedObject(AuthIdRelationId, owner);
 }

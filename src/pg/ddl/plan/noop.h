@@ -1,8 +1,8 @@
 /*
  * pg/ddl/plan/noop.h - functions for the "is_noop" column of the table of statement types.
  *
- * Each returns true if the statement has IF [NOT] EXISTS and, by the present catalogs, would do
- * nothing.  Such a statement is not replicated.  The functions take no locks.
+ * Each returns true if the statement, by the present catalogs, would do nothing, usually because of
+ * IF [NOT] EXISTS.  Such a statement is not replicated.  The functions take no locks.
  */
 #ifndef MGREPL_DDL_PLAN_NOOP_H
 #define MGREPL_DDL_PLAN_NOOP_H
@@ -21,5 +21,6 @@ extern bool mgrepl_ddl_noop_create_statistics(Node *parsetree);
 extern bool mgrepl_ddl_noop_create_schema(Node *parsetree);
 extern bool mgrepl_ddl_noop_create_extension(Node *parsetree);
 extern bool mgrepl_ddl_noop_create_index(Node *parsetree);
+extern bool mgrepl_ddl_noop_reassign_owned(Node *parsetree);
 
 #endif							/* MGREPL_DDL_PLAN_NOOP_H */

@@ -101,14 +101,6 @@ take_dependents(DdlPlan *plan, Node *stmt, Oid database, TakeDependent take)
 	return true;
 }
 
-/* Does the statement reassign the object to its present owner? */
-static bool
-keeps_owner(Node *stmt, Form_pg_shdepend dependent)
-{
-	return IsA(stmt, ReassignOwnedStmt) &&
-		oid_of(((ReassignOwnedStmt *) stmt)->newrole) == dependent->refobjid;
-}
-
 /* Has the role granted its privilege to others, which would lose it too? */
 static bool
 is_passed_on(Form_pg_shdepend dependent)
@@ -234,7 +226,7 @@ take_relation(DdlPlan *plan, Node *stmt, Oid relid, bool drops)
 static bool
 take_large_object(DdlPlan *plan, Node *stmt, Form_pg_shdepend dependent)
 {
-	if (dependent->classid == LargeObjectRelationId && !keeps_owner(stmt, dependent))
+	if (dependent->classid == LargeObjectRelationId)
 		mgrepl_ddl_add_key(plan, mgrepl_key_hash_large_object(dependent->objid), MG_KEY_UPDATE);
 	return true;
 }
@@ -328,7 +320,7 @@ take_shared_dependent(DdlPlan *plan, Node *stmt, Form_pg_shdepend dependent)
 	name = get_database_name(dependent->objid);
 	if (dependent->deptype != SHARED_DEPENDENCY_OWNER)
 		return mgrepl_ddl_take_database(plan, name, is_passed_on(dependent));
-	if (IsA(stmt, DropOwnedStmt) || keeps_owner(stmt, dependent))
+	if (IsA(stmt, DropOwnedStmt))
 		return mgrepl_ddl_take_database(plan, name, false);
 	return name != NULL && mgrepl_ddl_take_database_with_owner(plan, name);
 }
