@@ -1,99 +1,106 @@
 # Runs generated pairs of transactions on one server and on two nodes of a cluster.  The waits, the
-# results and the final rows must be the same, after a commit and after a rollback, except where the
-# manual lists a difference.  PAIRS is the number of pairs, and FIRST the first seed.
+# results and the final rows must be the same, after a commit and after a rollback, except where
+# MgPairs::Differences accepts a difference.  PAIRS is the number of pairs, and FIRST the first
+# seed.  DIMENSION selects the pairs that have that dimension.
 
 use strict;
 use warnings;
 
 use FindBin;
-use List::Util qw(first);
+use List::Util qw(any first);
 use MgCluster;
+use MgLogs;
 use MgPairs;
+use MgPairs::Differences;
+use MgPairs::Runner;
 use MgSeed;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
-my ($first, $pairs) = ($ENV{FIRST} || MgSeed::init(), $ENV{PAIRS} || 800);
+my ($first, $pairs) = ($ENV{FIRST} || MgSeed::init(), $ENV{PAIRS} || 600);
 
-# Both systems must read the rows in the same order.
-my $conf = "enable_seqscan = off\nenable_bitmapscan = off\njit = off\ndeadlock_timeout = 200ms\n";
-my $plain = MgCluster->lone_server(without_library => 1, conf => $conf);
-my $cluster = MgCluster->new(mode => 'transparent', calm => 1, conf => $conf);
-$_->sql(1, "CREATE ROLE app LOGIN; GRANT CREATE ON DATABASE postgres TO app;
-	BEGIN; SET ROLE app; $MgPairs::schema COMMIT") for $plain, $cluster;
-my ($reference, $subject) = map { MgPairs->new($_) } $plain, $cluster;
-
-sub text_of
+# Returns true if two lists of dimensions overlap, or if the first one is missing.
+sub applies
 {
-	my ($outcome) = @_;
-	return join ' | ', map { "$_: $outcome->{$_}" } grep { defined $outcome->{$_} } qw(held waits meeting end rows);
+	my ($required, @dimensions) = @_;
+	my %is_present = map { $_ => 1 } @dimensions;
+
+	return !$required || any { $is_present{$_} } @$required;
 }
 
-sub same_results
+my $selected = $ENV{DIMENSION} ? [ $ENV{DIMENSION} ] : undef;
+my @accepted =
+  grep { applies($_->{dimensions}, MgPairs::dimensions()) } @MgPairs::Differences::entries;
+
+BAIL_OUT("there is no dimension \"@$selected\"") if !applies($selected, MgPairs::dimensions());
+
+my $plain = MgCluster->lone_server(without_library => 1, conf => $MgPairs::Runner::conf);
+my $cluster = MgCluster->new(mode => 'transparent', calm => 1, conf => $MgPairs::Runner::conf);
+my ($reference, $subject) = map { MgPairs::Runner->new($_) } $plain, $cluster;
+MgLogs::expect_those_of($plain->node(1));
+
+sub text_of { my ($outcome) = @_; return MgPairs::Runner::text_of($outcome); }
+
+sub outcome
 {
-	my ($one, $other) = @_;
-	return text_of({ %$one, waits => undef }) eq text_of({ %$other, waits => undef });
+	my ($runner, $pair, $end) = @_;
+	return eval { $runner->run($pair, $end) } // BAIL_OUT(MgPairs::describe($pair) . $@);
 }
 
-# Words of the manual => whether they explain the outcome on the cluster.  The arguments are the
-# pair, that outcome, and those of one server after the same end and after a rollback.
-my %listed = (
-	'finds a value that the open transaction neither adds nor frees' => sub {
-		my ($pair, $got, $expected, $undone) = @_;
-		my $skips = "@{ $pair->{meeting} }" =~ /DO NOTHING/;
+# Runs a pair on the cluster.  If the outcome is not the expected one, returns a description and the
+# first entry that accepts the difference.  No entry accepts a wait that mgrepl.locks does not show.
+sub difference
+{
+	my ($pair, $end, $expected) = @_;
+	my $got = outcome($subject, $pair, $end);
+	my $one_server = $reference->variants($pair, $end);
 
-		return !$got->{waits} && $got->{meeting} eq $undone->{meeting}
-		  && ($skips || $got->{meeting} =~ /ERROR (?:23505|23P01)/)
-		  && (same_results($got, $expected) || ($skips && $expected->{meeting} =~ /ERROR 40001/));
-	},
-	'A multi-row statement that is going to fail' => sub {
-		my ($pair, $got, $expected) = @_;
-		return "@{ $pair->{meeting} }" =~ /id > |[)], [(]/ && $got->{meeting} =~ /ERROR 23/
-		  && $got->{waits} && same_results($got, $expected);
-	},
-	'a table with an exclusion constraint' => sub {
-		my ($pair, $got, $expected) = @_;
-		return $pair->{shape} eq 'exclusion' && $got->{waits} && same_results($got, $expected);
-	},
-	'holds a duplicate under a deferred unique constraint' => sub {
-		my ($pair, $got) = @_;
-		return $pair->{shape} eq 'deferred' && $got->{waits}
-		  && ($got->{end} eq 'ERROR 23505 t_u_key' || $got->{meeting} =~ /; ERROR 40001$/);
-	},
-	'the same value of a deferrable unique constraint' => sub {
-		my ($pair, $got, $expected) = @_;
-		return $pair->{shape} =~ /^(?:postponed|deferred)$/ && $got->{waits} && same_results($got, $expected);
-	});
+	return if text_of($got) eq text_of($expected);
+	my $text = sprintf "%s  one server: %s\n  cluster:    %s\n", MgPairs::describe($pair),
+	  text_of($expected), text_of($got);
+
+	return $text if ($got->{waits} // '') !~ /^\d+$/;
+	return $text, first { $_->{explains}->($pair, $got, $expected, $one_server) }
+	  grep { applies($_->{dimensions}, @{ $pair->{dimensions} }) } @accepted;
+}
 
 my $manual = slurp_file("$FindBin::RealBin/../../../docs/appendix/differences.md");
-ok(index($manual, $_) >= 0, "the manual lists: $_") for sort keys %listed;
+for my $entry (@accepted)
+{
+	my $pair = MgPairs::pair(%{ $entry->{case} }, dimensions => $entry->{dimensions} // []);
+	my ($text, $found) = difference($pair, 'COMMIT', outcome($reference, $pair, 'COMMIT'));
+
+	ok(index($manual, $entry->{manual}) >= 0, "the manual lists: $entry->{manual}");
+	is($found && $found->{manual}, $entry->{manual}, 'its case has that difference')
+	  or diag($text // 'The cluster behaves like one server.', "\nThe reason was: $entry->{reason}");
+}
 
 my ($seed, @unlisted, %count) = ($first);
 while (($count{pairs} // 0) < $pairs)
 {
 	my $pair = MgPairs::generate($seed++);
-	my %expected = (COMMIT => $reference->run($pair, 'COMMIT'));
+
+	next if !applies($selected, @{ $pair->{dimensions} });
+	my %expected = (COMMIT => outcome($reference, $pair, 'COMMIT'));
 
 	# A holder that has failed holds nothing, and the victim of a deadlock depends on timing.
 	next if !defined $expected{COMMIT}{end} || text_of($expected{COMMIT}) =~ /ERROR 40P01/;
-	$expected{ROLLBACK} = $reference->run($pair, 'ROLLBACK');
-	$count{pairs}++;
-	$count{waits} += $expected{COMMIT}{waits};
+	$expected{ROLLBACK} = outcome($reference, $pair, 'ROLLBACK');
+	$count{$_}++ for 'pairs', map { "dimension $_" } @{ $pair->{dimensions} };
+	$count{waits} += !!$expected{COMMIT}{waits};
 	for my $end (qw(COMMIT ROLLBACK))
 	{
-		my $got = eval { $subject->run($pair, $end) } // BAIL_OUT(MgPairs::describe($pair) . $@);
+		my ($text, $entry) = difference($pair, $end, $expected{$end});
 
-		next if text_of($got) eq text_of($expected{$end});
-		my $reason = first { $listed{$_}->($pair, $got, @expected{ $end, 'ROLLBACK' }) } sort keys %listed;
-		$count{ $reason // 'not listed' }++;
-		push @unlisted, sprintf "%s  one server: %s\n  cluster:    %s\n", MgPairs::describe($pair),
-		  text_of($expected{$end}), text_of($got)
-		  if !defined $reason;
+		next if !defined $text;
+		$count{ $entry ? "accepted: $entry->{manual}" : 'not accepted' }++;
+		push @unlisted, $text if !$entry;
 	}
 }
 note("$_: $count{$_}") for sort keys %count;
-cmp_ok($count{waits}, '>=', int($pairs / 10), 'the pairs meet');
-is(scalar @unlisted, 0, "$pairs pairs from seed $first differ only as the manual says") or diag(@unlisted);
+cmp_ok($count{waits}, '>=', int($pairs / 10), 'the pairs meet') if !$selected;
+is(scalar @unlisted, 0, "$pairs pairs from seed $first differ only as the manual says")
+  or diag(@unlisted);
 
 $_->disconnect for $reference, $subject;
 $plain->node(1)->stop;

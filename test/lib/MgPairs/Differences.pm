@@ -1,0 +1,127 @@
+# MgPairs::Differences - the differences from one server that the generated pairs accept.
+#
+# An entry has:
+#
+#   manual      words of docs/appendix/differences.md that list the difference
+#   reason      why the cluster differs
+#   dimensions  if present, only pairs with one of these dimensions can have the difference
+#   case        a pair that must have the difference, so that the entry fails when it is obsolete
+#   explains    returns true if the entry explains the cluster's outcome
+#
+# The function gets the pair, the cluster's outcome, the outcome on one server, and a function that
+# returns other outcomes there; see MgPairs::Runner::variants().
+
+package MgPairs::Differences;
+
+use strict;
+use warnings;
+
+use List::Util qw(any);
+use MgPairs::Rows qw(in_block shape share_values);
+use MgPairs::Runner;
+
+sub _same
+{
+	my ($one, $other, @parts) = @_;
+
+	@parts = qw(held meeting later end rows) if !@parts;
+	return MgPairs::Runner::text_of($one, @parts) eq MgPairs::Runner::text_of($other, @parts);
+}
+
+sub _only_waits
+{
+	my ($got, $expected) = @_;
+	return $got->{waits} && _same($got, $expected);
+}
+
+# After a wait that one server does not have, the second session can see the holder's changes.
+sub _waits_then_continues
+{
+	my ($got, $expected, $one_server) = @_;
+
+	return $got->{waits}
+	  && (_same($got, $expected) || any { _same($got, $one_server->($_)) } 'holder second', 'patient');
+}
+
+# Returns true if the committed transactions have the results of a serial execution.  NOWAIT and
+# SKIP LOCKED also reveal the locks of a holder that fails.
+sub _is_serializable
+{
+	my ($got, $one_server) = @_;
+	my @holder = $got->{end} eq 'COMMIT'        ? qw(held later) : ();
+	my @other  = $got->{meeting} =~ /; COMMIT$/ ? 'meeting'      : ();
+	my @variants =
+		@holder && @other ? ('holder second', 'second holder')
+	  : @holder           ? 'holder'
+	  : @other            ? ('second', 'ROLLBACK')
+	  :                     '';
+
+	return any { _same($got, $one_server->($_), @holder, @other, 'rows') } @variants;
+}
+
+sub _fails_to_serialize
+{
+	my ($outcome) = @_;
+	return MgPairs::Runner::text_of($outcome) =~ /ERROR 40001/;
+}
+
+my $serializable = 'BEGIN ISOLATION LEVEL SERIALIZABLE';
+
+our @entries = (
+	{
+		manual => 'finds a value that the open transaction neither adds nor frees',
+		reason => 'The check waits only for writers of the value.  The row exists after either end.',
+		case   => {
+			shape   => shape('primary'),
+			held    => ['UPDATE t SET v = 1 WHERE id = $1 + 1'],
+			meeting => ['INSERT INTO t (id) VALUES ($1 + 1)'] },
+		explains => sub {
+			my ($pair, $got, $expected, $one_server) = @_;
+			my $skips = "@{ $pair->{meeting} }" =~ /DO NOTHING/;
+
+			return !$got->{waits} && _same($got, $one_server->('ROLLBACK'), 'meeting')
+			  && ($skips || $got->{meeting} =~ /ERROR (?:23505|23P01)/)
+			  && (_same($got, $expected) || ($skips && $expected->{meeting} =~ /ERROR 40001/));
+		},
+	},
+	{
+		manual => 'A multi-row statement that is going to fail',
+		reason => 'A statement requests the locks of its next rows together, before it checks one.',
+		case   => {
+			shape   => shape('unique'),
+			held    => ['SELECT * FROM t WHERE id = $1 + 2 FOR UPDATE'],
+			meeting => in_block('UPDATE t SET u = $1 + 2 WHERE id > $1') },
+		explains => sub {
+			my ($pair, $got, $expected) = @_;
+			return "@{ $pair->{meeting} }" =~ /id > |[)], [(]/ && $got->{meeting} =~ /ERROR 23/
+			  && _only_waits($got, $expected);
+		},
+	},
+	{
+		manual => 'the same value of a deferrable unique constraint',
+		reason => 'A unique value is locked when it is written, because the check sees only one node.',
+		case   => {
+			shape   => shape('deferred'),
+			held    => ['INSERT INTO t (id, u) VALUES ($1 + 3, $1 + 3)'],
+			meeting => in_block('INSERT INTO t (id, u) VALUES ($1 + 4, $1 + 3)') },
+		explains => sub {
+			my ($pair, $got, $expected) = @_;
+			return $pair->{shape}{name} =~ /^(?:postponed|deferred)$/ && _only_waits($got, $expected);
+		},
+	},
+	{
+		manual => 'holds a duplicate under a deferred unique constraint',
+		reason => 'The duplicate locks the value, so the existing row cannot give it up in time.',
+		case   => {
+			shape   => shape('deferred'),
+			held    => ['INSERT INTO t (id, u) VALUES ($1 + 3, $1 + 1)'],
+			meeting => in_block('DELETE FROM t WHERE id = $1 + 1') },
+		explains => sub {
+			my ($pair, $got) = @_;
+			return $pair->{shape}{name} eq 'deferred' && $got->{waits}
+			  && ($got->{end} eq 'ERROR 23505 t_u_key' || $got->{meeting} =~ /; ERROR 40001$/);
+		},
+	},
+);
+
+1;
