@@ -22,12 +22,14 @@ use strict;
 use warnings;
 
 use Digest::MD5 qw(md5);
+use MgPairs::Exclusion;
 use MgPairs::Rows qw(on_rows one_of);
 
 # A pair starts as DML on a table with a key.  Each dimension then changes its share of the pairs.
 # A "subject" replaces the shape and the statements.  A "variation" keeps them, and leaves out the
 # pairs that alter their schema.  Each line is independent: deleting one changes only its pairs.
 my @dimensions = (
+	[ exclusion   => subject   => 0.12, \&MgPairs::Exclusion::apply ],
 );
 
 sub dimensions { return map { $_->[0] } @dimensions; }

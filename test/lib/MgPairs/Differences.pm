@@ -122,6 +122,33 @@ our @entries = (
 			  && ($got->{end} eq 'ERROR 23505 t_u_key' || $got->{meeting} =~ /; ERROR 40001$/);
 		},
 	},
+	{
+		dimensions => ['exclusion'],
+		manual => 'the rows are equal in the columns that it compares with `=`',
+		reason => 'A lock name is a hash, which cannot express that two ranges overlap.',
+		case   => {
+			shape   => shape('booking'),
+			held    => ['INSERT INTO t (id, u) VALUES ($1 + 3, $1 + 3)'],
+			meeting => in_block('INSERT INTO t (id, u) VALUES ($1 + 7, $1 + 3)') },
+		explains => sub {
+			my ($pair, $got, @others) = @_;
+			return $pair->{shape}{name} =~ /^booking/ && _waits_then_continues($got, @others)
+			  && share_values("@{ $pair->{held} }", "@{ $pair->{meeting} }");
+		},
+	},
+	{
+		dimensions => ['exclusion'],
+		manual => 'Conflict by table',
+		reason => 'A constraint without an equality operator has no value to hash.',
+		case   => {
+			shape   => shape('overlap'),
+			held    => ['INSERT INTO t (id, u) VALUES ($1 + 3, $1 + 3)'],
+			meeting => in_block('INSERT INTO t (id, u) VALUES ($1 + 4, $1 + 4)') },
+		explains => sub {
+			my ($pair, $got, @others) = @_;
+			return $pair->{shape}{name} eq 'overlap' && _waits_then_continues($got, @others);
+		},
+	},
 );
 
 1;
