@@ -23,6 +23,7 @@ use warnings;
 
 use Digest::MD5 qw(md5);
 use MgPairs::Exclusion;
+use MgPairs::Keyless;
 use MgPairs::Rows qw(on_rows one_of);
 
 # A pair starts as DML on a table with a key.  Each dimension then changes its share of the pairs.
@@ -30,6 +31,7 @@ use MgPairs::Rows qw(on_rows one_of);
 # pairs that alter their schema.  Each line is independent: deleting one changes only its pairs.
 my @dimensions = (
 	[ exclusion   => subject   => 0.12, \&MgPairs::Exclusion::apply ],
+	[ keyless     => subject   => 0.10, \&MgPairs::Keyless::apply ],
 );
 
 sub dimensions { return map { $_->[0] } @dimensions; }
