@@ -22,6 +22,7 @@ use strict;
 use warnings;
 
 use Digest::MD5 qw(md5);
+use MgPairs::Ddl;
 use MgPairs::Exclusion;
 use MgPairs::Keyless;
 use MgPairs::Rows qw(on_rows one_of);
@@ -32,6 +33,7 @@ use MgPairs::Rows qw(on_rows one_of);
 my @dimensions = (
 	[ exclusion   => subject   => 0.12, \&MgPairs::Exclusion::apply ],
 	[ keyless     => subject   => 0.10, \&MgPairs::Keyless::apply ],
+	[ ddl         => subject   => 0.03, \&MgPairs::Ddl::apply ],
 );
 
 sub dimensions { return map { $_->[0] } @dimensions; }

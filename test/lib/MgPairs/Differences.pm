@@ -17,6 +17,7 @@ use strict;
 use warnings;
 
 use List::Util qw(any);
+use MgPairs::Ddl;
 use MgPairs::Rows qw(in_block shape share_values);
 use MgPairs::Runner;
 
@@ -147,6 +148,54 @@ our @entries = (
 		explains => sub {
 			my ($pair, $got, @others) = @_;
 			return $pair->{shape}{name} eq 'overlap' && _waits_then_continues($got, @others);
+		},
+	},
+	{
+		dimensions => [qw(ddl roles)],
+		manual => 'Two migrations name the same object',
+		reason => 'Other nodes repeat DDL, so its names must resolve there as they did at first.',
+		case   => {
+			shape         => shape('teams'),
+			alters_schema => 1,
+			held          => ['CREATE TABLE fresh_a ()'],
+			meeting       => ['CREATE TABLE fresh_a ()'] },
+		explains => sub {
+			my ($pair, $got, @others) = @_;
+			return (any { !/INSERT/ } MgPairs::Ddl::related_to_waiter($pair, $got))
+			  && _waits_then_continues($got, @others);
+		},
+	},
+	{
+		dimensions => [qw(ddl roles)],
+		manual => 'a change of an object that their table depends on',
+		reason => 'A row must fit the definitions under which other nodes apply it.',
+		case   => {
+			shape         => shape('teams'),
+			alters_schema => 1,
+			held          => [q{ALTER TYPE mood_a RENAME VALUE 'bad' TO 'sad'}],
+			meeting       => [q{INSERT INTO diary_a VALUES (1, 'good')}] },
+		explains => sub {
+			my ($pair, $got, @others) = @_;
+			return (any { /INSERT/ && !/INSERT.*INSERT|ADD VALUE/ }
+				  MgPairs::Ddl::related_to_waiter($pair, $got))
+			  && _waits_then_continues($got, @others);
+		},
+	},
+	{
+		dimensions => [qw(ddl roles)],
+		manual => 'A `DROP` fails because its object does not exist',
+		reason => 'A missing object has no dependents to reserve, so the statement reserves more.',
+		case   => {
+			shape         => shape('teams'),
+			alters_schema => 1,
+			held          => ['DROP FUNCTION price_a()'],
+			meeting       => in_block('DROP TABLE diary_b', 'DROP TABLE diary_b') },
+		explains => sub {
+			my ($pair, $got, $expected) = @_;
+			my $at = $got->{waits} - 1;
+
+			return _only_waits($got, $expected) && $pair->{meeting}[$at] =~ /^DROP/
+			  && (split /; /, $got->{meeting})[$at] =~ /^ERROR (?:42P01|42704|42883)/;
 		},
 	},
 );
