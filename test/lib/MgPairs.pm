@@ -34,6 +34,7 @@ my @dimensions = (
 	[ exclusion   => subject   => 0.12, \&MgPairs::Exclusion::apply ],
 	[ keyless     => subject   => 0.10, \&MgPairs::Keyless::apply ],
 	[ ddl         => subject   => 0.03, \&MgPairs::Ddl::apply ],
+	[ roles       => subject   => 0.01, \&MgPairs::Ddl::apply_with_roles ],
 );
 
 sub dimensions { return map { $_->[0] } @dimensions; }

@@ -198,6 +198,23 @@ our @entries = (
 			  && (split /; /, $got->{meeting})[$at] =~ /^ERROR (?:42P01|42704|42883)/;
 		},
 	},
+	{
+		dimensions => ['roles'],
+		manual => 'waits for the migrations that use it',
+		reason => 'Other nodes repeat DDL as its role, which must have the same privileges there.',
+		case   => {
+			shape         => shape('teams'),
+			alters_schema => 1,
+			held          => ['GRANT team_a TO app'],
+			meeting       => ['DROP TABLE diary_b'] },
+		explains => sub {
+			my ($pair, $got, @others) = @_;
+			my $waiter = $pair->{meeting}[ $got->{waits} - 1 ];
+
+			return $waiter !~ /INSERT/ && "@{ $pair->{held} } $waiter" =~ / TO app/
+			  && _waits_then_continues($got, @others);
+		},
+	},
 );
 
 1;
