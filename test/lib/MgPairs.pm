@@ -25,6 +25,7 @@ use Digest::MD5 qw(md5);
 use MgPairs::Ddl;
 use MgPairs::Exclusion;
 use MgPairs::Keyless;
+use MgPairs::Lockers;
 use MgPairs::Rows qw(on_rows one_of);
 
 # A pair starts as DML on a table with a key.  Each dimension then changes its share of the pairs.
@@ -35,6 +36,7 @@ my @dimensions = (
 	[ keyless     => subject   => 0.10, \&MgPairs::Keyless::apply ],
 	[ ddl         => subject   => 0.03, \&MgPairs::Ddl::apply ],
 	[ roles       => subject   => 0.01, \&MgPairs::Ddl::apply_with_roles ],
+	[ lockers     => subject   => 0.05, \&MgPairs::Lockers::apply ],
 );
 
 sub dimensions { return map { $_->[0] } @dimensions; }

@@ -215,6 +215,23 @@ our @entries = (
 			  && _waits_then_continues($got, @others);
 		},
 	},
+	{
+		dimensions => ['lockers'],
+		manual => 'by which rows are locked',
+		reason => 'The name of the index is part of the name of each row lock.',
+		case   => {
+			shape         => shape('numbered'),
+			alters_schema => 1,
+			held          => ['SELECT id FROM t WHERE id = $1 + 1 FOR UPDATE'],
+			meeting       => ['ALTER INDEX t_pkey RENAME TO renamed'] },
+		explains => sub {
+			my ($pair, $got, @others) = @_;
+			my $both = "@{ $pair->{held} } " . $pair->{meeting}[ $got->{waits} - 1 ];
+
+			return $both =~ /RENAME/ && $both =~ / FOR |LOCK t /
+			  && _waits_then_continues($got, @others);
+		},
+	},
 );
 
 1;
