@@ -24,6 +24,7 @@ use warnings;
 use Digest::MD5 qw(md5);
 use MgPairs::Ddl;
 use MgPairs::Exclusion;
+use MgPairs::Isolation;
 use MgPairs::Keyless;
 use MgPairs::Lockers;
 use MgPairs::Rows qw(on_rows one_of);
@@ -37,6 +38,7 @@ my @dimensions = (
 	[ ddl         => subject   => 0.03, \&MgPairs::Ddl::apply ],
 	[ roles       => subject   => 0.01, \&MgPairs::Ddl::apply_with_roles ],
 	[ lockers     => subject   => 0.05, \&MgPairs::Lockers::apply ],
+	[ isolation   => variation => 0.30, \&MgPairs::Isolation::apply ],
 );
 
 sub dimensions { return map { $_->[0] } @dimensions; }

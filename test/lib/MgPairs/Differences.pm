@@ -18,6 +18,7 @@ use warnings;
 
 use List::Util qw(any);
 use MgPairs::Ddl;
+use MgPairs::Isolation;
 use MgPairs::Rows qw(in_block shape share_values);
 use MgPairs::Runner;
 
@@ -230,6 +231,39 @@ our @entries = (
 
 			return $both =~ /RENAME/ && $both =~ / FOR |LOCK t /
 			  && _waits_then_continues($got, @others);
+		},
+	},
+	{
+		dimensions => ['isolation'],
+		manual => 'changes what a concurrent one on another node reads',
+		reason => 'Certification fails at one dependency.  One server waits for a second one.',
+		case   => {
+			shape   => shape('indexed'),
+			begin   => $serializable,
+			held    => [ 'SELECT * FROM t WHERE u = $1 + 3', 'UPDATE t SET v = 1 WHERE id = $1 + 1' ],
+			meeting => [ $serializable, 'INSERT INTO t (id, u) VALUES ($1 + 3, $1 + 3)', 'COMMIT' ] },
+		explains => sub {
+			my ($pair, $got, undef, $one_server) = @_;
+			return MgPairs::Isolation::both_serializable($pair) && _fails_to_serialize($got)
+			  && MgPairs::Isolation::may_conflict($pair) && _is_serializable($got, $one_server);
+		},
+	},
+	{
+		dimensions => ['isolation'],
+		manual => 'One server would fail a SERIALIZABLE transaction',
+		reason => 'A node learns of other nodes\' reads at the commit, and by value, not by page.',
+		case   => {
+			shape => shape('primary'),
+			begin => $serializable,
+			held  => ['SELECT * FROM t WHERE id = $1 + 3'],
+			later => ['INSERT INTO t (id) VALUES ($1 + 3)'],
+			meeting => [
+				$serializable, 'SELECT * FROM t WHERE id = $1 + 4',
+				'INSERT INTO t (id) VALUES ($1 + 4)', 'COMMIT' ] },
+		explains => sub {
+			my ($pair, $got, $expected, $one_server) = @_;
+			return MgPairs::Isolation::both_serializable($pair) && _fails_to_serialize($expected)
+			  && _is_serializable($got, $one_server);
 		},
 	},
 );
