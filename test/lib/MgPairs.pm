@@ -26,6 +26,7 @@ use MgPairs::Ddl;
 use MgPairs::Exclusion;
 use MgPairs::Isolation;
 use MgPairs::Keyless;
+use MgPairs::Limit;
 use MgPairs::Lockers;
 use MgPairs::Rows qw(on_rows one_of);
 
@@ -39,6 +40,7 @@ my @dimensions = (
 	[ roles       => subject   => 0.01, \&MgPairs::Ddl::apply_with_roles ],
 	[ lockers     => subject   => 0.05, \&MgPairs::Lockers::apply ],
 	[ isolation   => variation => 0.30, \&MgPairs::Isolation::apply ],
+	[ limit       => variation => 0.12, \&MgPairs::Limit::apply ],
 );
 
 sub dimensions { return map { $_->[0] } @dimensions; }

@@ -19,6 +19,7 @@ use warnings;
 use List::Util qw(any);
 use MgPairs::Ddl;
 use MgPairs::Isolation;
+use MgPairs::Limit;
 use MgPairs::Rows qw(in_block shape share_values);
 use MgPairs::Runner;
 
@@ -264,6 +265,20 @@ our @entries = (
 			my ($pair, $got, $expected, $one_server) = @_;
 			return MgPairs::Isolation::both_serializable($pair) && _fails_to_serialize($expected)
 			  && _is_serializable($got, $one_server);
+		},
+	},
+	{
+		dimensions => ['limit'],
+		manual => 'A batch exceeds',
+		reason => 'One lock replaces those of all further rows of the table, in the same strength.',
+		case   => {
+			%MgPairs::Limit::parts,
+			shape   => shape('primary'),
+			held    => [ $MgPairs::Limit::ballast, 'UPDATE t SET v = 1 WHERE id = $1 + 1' ],
+			meeting => in_block('UPDATE t SET v = 1 WHERE id = $1 + 2') },
+		explains => sub {
+			my ($pair, $got, @others) = @_;
+			return MgPairs::Limit::strengths_conflict($pair) && _waits_then_continues($got, @others);
 		},
 	},
 );
