@@ -28,6 +28,7 @@ use MgPairs::Isolation;
 use MgPairs::Keyless;
 use MgPairs::Limit;
 use MgPairs::Lockers;
+use MgPairs::Maintenance;
 use MgPairs::Rows qw(on_rows one_of);
 
 # A pair starts as DML on a table with a key.  Each dimension then changes its share of the pairs.
@@ -41,6 +42,7 @@ my @dimensions = (
 	[ lockers     => subject   => 0.05, \&MgPairs::Lockers::apply ],
 	[ isolation   => variation => 0.30, \&MgPairs::Isolation::apply ],
 	[ limit       => variation => 0.12, \&MgPairs::Limit::apply ],
+	[ maintenance => variation => 0.03, \&MgPairs::Maintenance::apply ],
 );
 
 sub dimensions { return map { $_->[0] } @dimensions; }
