@@ -41,6 +41,7 @@
 #include "pg/condition/store.h"
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
+#include "pg/node/upgrade.h"
 #include "pg/node/xact_status.h"
 #include "pg/sst/dump.h"
 #include "pg/sst/identity.h"
@@ -335,6 +336,7 @@ attempt_dump(MgSst *sst, mg_trouble *trouble)
 			(errmsg("mgrepl: snapshot: loading from \"%s\" at %s method=%s bytes=%lld position=%s",
 					sst->donor.name, sst->donor.sql_address, mgrepl_sst_method, (long long) sst->data.all_bytes, sst->data.gtid)));
 	pg_atomic_write_u64(&t->epoch, sst->epoch);
+	mgrepl_upgrade_begin();
 	mgrepl_transfer_set_stage(MG_TRANSFER_COPYING);
 	make_program(program, sst);
 	if (!run_program(program, sst, trouble))

@@ -448,7 +448,7 @@ typedef struct MgShared
 	pg_atomic_uint32 halted;	/* 1: an unknown format was found (pg/node/format.h) [atomic] */
 	char		halt_reason[MG_REASON_BYTES_MAX];	/* [lock: status_lock; fixed once halted is set] */
 	pg_atomic_uint32 extension_is_updated;	/* see pg/node/upgrade.h [atomic] */
-	pg_atomic_uint32 members_are_upgraded;	/* the same [atomic, written by the provider] */
+	pg_atomic_uint32 members_are_upgraded;	/* the same [atomic, set only by the provider] */
 	pg_atomic_uint32 own_sequences; /* 1: sequences have their 1.0 positions (pg/nontable/sequence_upgrade.h) [atomic] */
 	pg_atomic_uint32 apply_given_up;	/* 1: what is in the ring and not committed is given up, it comes again
 										 * [atomic, written by the provider] */

@@ -55,8 +55,8 @@ mgrepl_upgrade_xact_end(bool is_commit)
 	found_update = false;
 }
 
-static void
-begin_upgrade(void)
+void
+mgrepl_upgrade_begin(void)
 {
 	pg_atomic_write_u32(&mgrepl_shared->members_are_upgraded, 0);
 	if (mg_statefile_write(MARKER_FILE, MGREPL_VERSION, strlen(MGREPL_VERSION)) != MG_OK)
@@ -71,7 +71,7 @@ mgrepl_upgrade_load(bool is_member)
 	if (access(MARKER_FILE, F_OK) == 0)
 		pg_atomic_write_u32(&mgrepl_shared->members_are_upgraded, 0);
 	else if (is_member && !extension_is_updated())
-		begin_upgrade();
+		mgrepl_upgrade_begin();
 	else
 		pg_atomic_write_u32(&mgrepl_shared->members_are_upgraded, 1);
 }
@@ -82,7 +82,7 @@ mgrepl_upgrade_advance(bool hears_1_6, bool is_past_1_6)
 	if (members_are_upgraded())
 	{
 		if (hears_1_6)
-			begin_upgrade();
+			mgrepl_upgrade_begin();
 	}
 	else if (is_past_1_6 && extension_is_updated())
 	{

@@ -8,8 +8,11 @@
  *
  * The core learns a member's release from its frames, so it knows nothing about one that is down.
  * An upgrade therefore lasts across restarts.  It begins when a member starts with an extension
- * older than 1.7, or receives a frame of 1.6.  It is complete when the extension is updated and
- * mg_node_is_past_1_6() holds.  Afterward, a member that is down disables nothing.
+ * older than 1.7, joins by dump, or receives a frame of 1.6.  It is complete when the extension is
+ * updated and mg_node_is_past_1_6() holds.  Afterward, a member that is down disables nothing.
+ *
+ * A node of 1.6 must not return after that.  It is not refused, and the transactions that precede
+ * its first frame have no keys of 1.6.
  */
 #ifndef MGREPL_UPGRADE_H
 #define MGREPL_UPGRADE_H
@@ -26,6 +29,12 @@ extern bool mgrepl_upgrade_is_complete(void);
 /* Reads the extension's version in the main database.  It counts when the transaction commits. */
 extern void mgrepl_upgrade_check_extension(void);
 extern void mgrepl_upgrade_xact_end(bool is_commit);
+
+/*
+ * Records that the upgrade is incomplete.  A joiner calls this before it loads a dump, which does
+ * not tell whether the donor's upgrade is complete.  A file error is only logged.
+ */
+extern void mgrepl_upgrade_begin(void);
 
 /*
  * For the provider.  These log a file error and continue.  Call mgrepl_upgrade_load() after
