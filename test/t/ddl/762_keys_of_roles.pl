@@ -125,6 +125,20 @@ for my $held ('REASSIGN OWNED BY leaver TO heir', 'DROP OWNED BY leaver')
 		'DROP ROLE leaver');
 }
 
+# A privilege on a parameter makes the statement wide, in the main database as in the others.
+must($holder, 'GRANT SET ON PARAMETER log_statement TO leaver');
+{
+	my $main = $c->main;
+	my ($dropper, $migration) = map { $main->session($_) } 1, 2;
+	must($dropper, 'GRANT CREATE ON SCHEMA public TO leaver');
+	must($dropper, 'BEGIN; DROP OWNED BY leaver');
+	is(outcome($migration->run('SET lock_timeout = 200; SET ROLE leaver; CREATE TABLE late ()')),
+		'55P03', 'a wide DROP OWNED excludes the DDL of its role in the main database');
+	must($dropper, 'ROLLBACK');
+	must($dropper, 'REVOKE CREATE ON SCHEMA public FROM leaver');
+}
+must($holder, 'REVOKE SET ON PARAMETER log_statement FROM leaver');
+
 # A large object that the role commits on the statement's node during the wait is reassigned too.
 my $creator = $c->session(1);
 must($creator, 'BEGIN; SET LOCAL ROLE leaver; SELECT lo_create(4712)');

@@ -137,13 +137,16 @@ add_keys_across_databases(DdlPlan *plan, const DdlStatementType *type, Node *par
 {
 	Oid			database = mgrepl_database_used_by(parsetree);
 	uint32		used = OidIsValid(database) ? mgrepl_database_number_of(database) : 0;
+	bool		has_former_owners = mgrepl_ddl_former_owners(parsetree) != NIL;
 
-	if (mgrepl_ddl_former_owners(parsetree) != NIL ?
+	if (has_former_owners ?
 		!try_keys(plan, parsetree, mgrepl_ddl_take_owned_elsewhere) :
 		!plan->apart && mgrepl_ddl_is_shared(type, parsetree))
 	{
 		mgrepl_ddl_add_key(plan, mgrepl_key_hash_shared_objects(), MG_KEY_UPDATE);
-		if (mgrepl_database_number() != 0)
+
+		/* An OWNED statement may have taken only single objects of its own database so far. */
+		if (mgrepl_database_number() != 0 || has_former_owners)
 			mgrepl_ddl_add_key(plan, mgrepl_key_hash_main_definitions(), MG_KEY_UPDATE);
 	}
 	else if (mgrepl_database_number() != 0 || used != 0)
