@@ -612,8 +612,11 @@ apply_prepared_lock(MgOpenTable *t, const MgRow *key, LockTupleMode mode, const 
 	}
 
 	/* Shared rows differ in their holders, so it takes all of them rather than choose. */
-	while (lock_held_by(t, key, MG_HELD_PREPARED_SHARE, mode, at))
-		joined++;
+	if (!mgrepl_has_joined_rows(t, key))
+	{
+		while (lock_held_by(t, key, MG_HELD_PREPARED_SHARE, mode, at))
+			joined++;
+	}
 	if (!mgrepl_use_joined_row(t, key, joined))
 		(void) lock_held_by(t, key, MG_HELD_BY_NONE, mode, at);
 }

@@ -370,6 +370,9 @@ extern bool mgrepl_find_held_by(MgOpenTable *t, const MgRow *key, int holders, c
  */
 extern bool mgrepl_use_joined_row(MgOpenTable *t, const MgRow *key, uint32 more);
 
+/* Has the segment called that for this content?  Then no further shared row is left to be joined. */
+extern bool mgrepl_has_joined_rows(MgOpenTable *t, const MgRow *key);
+
 /* Once more, where that has not found it: an index is out of order when an attribute of its type has been dropped. */
 extern bool mgrepl_find_past_index(MgOpenTable *t, const MgRow *key);
 

@@ -451,8 +451,12 @@ search_cheapest(MgOpenTable *t, const MgRow *key, MemoryContext scratch)
 	if (content->places != NULL && search(t, key, scratch, search_places, search_places))
 		return true;
 
-	/* A locked row is absent if its own transaction wrote it.  Each would cost a whole pass. */
-	if (content->places != NULL && content->only_locks)
+	/*
+	 * A locked row is absent if its own transaction wrote it.  Each would cost a whole pass.  But a
+	 * prepared transaction must get its row, and rows that name other objects can have filled its place.
+	 */
+	if (content->places != NULL && content->only_locks &&
+		!(content->names_objects && content->holders == MG_HELD_BY_NONE))
 		return false;
 	return search(t, key, scratch, t->scan != NULL ? search_index : search_table, search_table);
 }
@@ -514,10 +518,25 @@ typedef struct MgJoined
 	uint32		unassigned;
 } MgJoined;
 
+static uint64
+joined_hash(const MgRow *key)
+{
+	return hash_bytes_extended(key->all, key->all_len, 0);
+}
+
+bool
+mgrepl_has_joined_rows(MgOpenTable *t, const MgRow *key)
+{
+	uint64		hash = joined_hash(key);
+
+	return t->content.segment == mgrepl_trx.segments && t->content.joined != NULL &&
+		hash_search(t->content.joined, &hash, HASH_FIND, NULL) != NULL;
+}
+
 bool
 mgrepl_use_joined_row(MgOpenTable *t, const MgRow *key, uint32 more)
 {
-	uint64		hash = hash_bytes_extended(key->all, key->all_len, 0);
+	uint64		hash = joined_hash(key);
 	MgJoined   *entry;
 	bool		known;
 

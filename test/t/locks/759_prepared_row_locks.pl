@@ -15,6 +15,7 @@ my $c = MgCluster->new(
 	conf  => "mgrepl.retry_autocommit = 0\nlock_timeout = 30s\n",
 	setup => q{
 CREATE TABLE bag (v int);
+CREATE TABLE named (type regtype);
 CREATE TABLE coded (code int UNIQUE, v int);
 CREATE TABLE t (id int PRIMARY KEY, v int DEFAULT 0);
 INSERT INTO t SELECT generate_series(1, 40);
@@ -106,6 +107,13 @@ must($one, "BEGIN; $some FOR SHARE SKIP LOCKED; PREPARE TRANSACTION 'r'");
 must($two, 'DELETE FROM bag WHERE ctid = ANY (ARRAY(SELECT ctid FROM bag ORDER BY ctid DESC LIMIT 500))');
 free_are('bag', '500|1000|1000', 'many rows are locked and deleted');
 must($two, "COMMIT PREPARED '$_'") for qw(p q r);
+
+# Gathering does not distinguish rows that differ only in the objects that they name.
+must($one, q{INSERT INTO named SELECT 'int' FROM generate_series(1, 2000);
+	INSERT INTO named SELECT 'text' FROM generate_series(1, 200)});
+must($one, q{BEGIN; SELECT FROM named WHERE type = 'text'::regtype FOR UPDATE; PREPARE TRANSACTION 'p'});
+free_are('named', '2000|2000|2000', 'many rows that name objects are locked');
+must($two, q{COMMIT PREPARED 'p'});
 
 # ---- shared rows ----
 refill();
