@@ -164,6 +164,7 @@ typedef struct MgContent
 	bool		only_locks;		/* this search leaves the row for a later change */
 	bool		prepares;		/* the writeset is to be prepared */
 	int			holders;		/* that this search accepts: MG_HELD_* */
+	bool		uncommitted;	/* it wants a row that the writeset has written */
 	bool		passed_over;	/* it has rejected an identical row for its holders */
 	bool		gathered;		/* it was decided whether to gather: */
 	struct HTAB *places;		/* where the rows are that the segment changes; NULL: not gathered */

@@ -33,6 +33,7 @@
 
 #include "pg/apply/apply_int.h"
 #include "pg/commit/prepared.h"
+#include "pg/writeset/open_writeset.h"
 #include "pg/writeset/value.h"
 
 /* Gathering costs a pass over the table in which each row is encoded. */
@@ -148,7 +149,7 @@ has_wanted_holders(MgOpenTable *t)
 
 	if (content->holders == MG_HELD_BY_ANY)
 		return true;
-	if (holders_of(t) == content->holders && !(content->only_locks && is_uncommitted(t)))
+	if (holders_of(t) == content->holders && is_uncommitted(t) == content->uncommitted)
 		return true;
 	content->passed_over = true;
 	return false;
@@ -372,13 +373,13 @@ search_places(MgOpenTable *t, const MgRow *key, MemoryContext scratch)
 	MgContent  *content = &t->content;
 	uint64		hash = content_hash(t, key->all, key->all_len);
 	MgPlaces   *entry = hash_search(content->places, &hash, HASH_FIND, NULL);
-	bool		takes_free = content->holders == MG_HELD_BY_NONE;
+	bool		takes_free = content->holders == MG_HELD_BY_NONE && !content->uncommitted;
 
 	if (entry == NULL)
 		return false;
 
 	/* None of these was held when it was gathered.  The used ones are changed or locked by now. */
-	for (uint32 i = entry->used; i < entry->found && content->holders != MG_HELD_PREPARED_SHARE; i++)
+	for (uint32 i = entry->used; i < entry->found && (takes_free || content->holders == MG_HELD_BY_ANY); i++)
 		if (is_at(t, &content->tids[entry->first + i], key, scratch))
 		{
 			entry->used += i == entry->used && takes_free;
@@ -461,7 +462,11 @@ search_cheapest(MgOpenTable *t, const MgRow *key, MemoryContext scratch)
 	return search(t, key, scratch, t->scan != NULL ? search_index : search_table, search_table);
 }
 
-/* Takes a free row if there is one.  Otherwise the caller encounters the row's holder, and reports it. */
+/*
+ * Takes a free row if there is one.  Otherwise the caller encounters the row's holder, and reports it.
+ * A prepared transaction must hold as many committed rows as on its origin, so it takes a row of its
+ * own if the origin did.  Writesets of release 1.6 do not say that.
+ */
 static bool
 choose_for_change(MgOpenTable *t, const MgRow *key, MemoryContext scratch, MgSearch how)
 {
@@ -470,6 +475,16 @@ choose_for_change(MgOpenTable *t, const MgRow *key, MemoryContext scratch, MgSea
 	t->content.holders = MG_HELD_BY_NONE;
 	if (how(t, key, scratch))
 		return true;
+	if (t->content.prepares && t->content.passed_over)
+	{
+		bool		found;
+
+		t->content.uncommitted = !t->content.uncommitted;
+		found = how(t, key, scratch);
+		t->content.uncommitted = !t->content.uncommitted;
+		if (found)
+			return true;
+	}
 	t->content.holders = MG_HELD_BY_ANY;
 	return t->content.passed_over && how(t, key, scratch);
 }
@@ -492,6 +507,7 @@ mgrepl_find_held_by(MgOpenTable *t, const MgRow *key, int holders, const MgApply
 	bool		found;
 
 	t->content.only_locks = true;
+	t->content.uncommitted = false;
 	t->content.holders = holders;
 	found = search_cheapest(t, key, scratch);
 	MemoryContextDelete(scratch);
@@ -507,6 +523,7 @@ mgrepl_find_by_content(MgOpenTable *t, const MgRow *key, bool only_locks, const 
 	if (only_locks)
 		return mgrepl_find_held_by(t, key, MG_HELD_BY_ANY, at);
 	scratch = begin_search(t, at);
+	t->content.uncommitted = t->content.prepares && (at->row_flags & MG_ROW_WAS_OWN) != 0;
 	found = choose_for_change(t, key, scratch, search_cheapest);
 	MemoryContextDelete(scratch);
 	return found;

@@ -486,6 +486,7 @@ typedef struct MgRowChange
 	mg_key_strength lock;		/* of a row that is locked only, or more than its change may show */
 	bool		moved;			/* deleted here, because it goes to another partition */
 	bool		was_locked;		/* MG_ROW_WAS_LOCKED */
+	bool		was_own;		/* the transaction wrote the old row */
 	uint64		number;			/* of the new row */
 } MgRowChange;
 
@@ -497,7 +498,8 @@ put_change(const MgRowChange *change)
 	enlargeStringInfo(out, MG_ROW_HEAD_BYTES);
 	mg_store_u32((uint8 *) out->data + out->len, change->info->number);
 	out->data[out->len + 4] = (change->old != NULL ? MG_ROW_HAS_OLD : 0) | (change->new != NULL ? MG_ROW_HAS_NEW : 0) |
-		(change->moved ? MG_ROW_MOVED : 0) | (change->was_locked ? MG_ROW_WAS_LOCKED : 0) | change->lock << MG_ROW_STRENGTH_SHIFT;
+		(change->moved ? MG_ROW_MOVED : 0) | (change->was_locked ? MG_ROW_WAS_LOCKED : 0) |
+		(change->was_own && change->info->n_identity == 0 ? MG_ROW_WAS_OWN : 0) | change->lock << MG_ROW_STRENGTH_SHIFT;
 	out->len += MG_ROW_HEAD_BYTES;
 	if (change->old != NULL)
 		put_row(change->info, change->old, true, NULL);
@@ -607,6 +609,7 @@ capture_update(MgRelInfo *info, Relation rel, TriggerData *data)
 	MgRowChange change = {.info = info,.new = new,.number = ++mgrepl_open.rows};
 
 	mgrepl_unsent_check_change(data, own);
+	change.was_own = own;
 
 	/* A key that is changed for the second time may be the old one again. */
 	if (mgrepl_keys_update(info->keys, rel, old, old_number, new, change.number) != MG_KEY_UPDATE)
@@ -629,6 +632,7 @@ capture_delete(MgRelInfo *info, TriggerData *data)
 	bool		own = is_own_version(old, data->tg_trigtuple);
 
 	mgrepl_unsent_check_change(data, own);
+	change.was_own = own;
 	mgrepl_keys_delete(info->keys, old, ++mgrepl_open.rows);
 	if (info->n_identity == 0)
 		mgrepl_cost_note_search(data->tg_relation);

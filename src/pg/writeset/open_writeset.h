@@ -40,9 +40,10 @@
 #define MG_ROW_HAS_OLD		0x01
 #define MG_ROW_HAS_NEW		0x02
 #define MG_ROW_MOVED		0x04	/* of a DELETE: the row is in another partition now */
+#define MG_ROW_WAS_LOCKED	0x04	/* of an UPDATE: the old version is locked FOR UPDATE, which a prepared transaction keeps */
 #define MG_ROW_CONTINUES	0x08	/* a later event replaces the new version */
 #define MG_ROW_FOLLOWS		0x40	/* it replaces such a version, whose number ends the body as a u32 */
-#define MG_ROW_WAS_LOCKED	0x80	/* of an UPDATE: the old version is locked FOR UPDATE, which a prepared transaction keeps */
+#define MG_ROW_WAS_OWN		0x80	/* without a key: the same transaction wrote the old version */
 #define MG_ROW_STRENGTH_SHIFT	4	/* two bits of mg_key_strength: of a LOCK, and of an UPDATE that has locked more than it shows */
 #define MG_ROW_HEAD_BYTES	5		/* u32 table, u8 flags */
 

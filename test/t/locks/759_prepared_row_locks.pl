@@ -64,6 +64,8 @@ for my $case (
 	[ bag => lock_rows('UPDATE', 1, 1) . '; UPDATE bag SET v = 3 WHERE ' . last_rows(1, 1), '3|3|3' ],
 	[ bag => lock_rows('KEY SHARE', 1, 1) . '; DELETE FROM bag WHERE ' . last_rows(1, 1), '3|3|3' ],
 	[ bag => 'INSERT INTO bag VALUES (1); ' . lock_rows('UPDATE', 1, 1), '4|4|4' ],
+	[ bag => 'INSERT INTO bag VALUES (1); CREATE TABLE x (); DELETE FROM bag WHERE ' . last_rows(1, 1), '4|4|4' ],
+	[ bag => 'INSERT INTO bag VALUES (1); CREATE TABLE x (); UPDATE bag SET v = 3 WHERE ' . last_rows(1, 1), '4|4|4' ],
 	[ coded => 'SELECT FROM coded WHERE code = 1 OR code IS NULL FOR UPDATE', '1|1|1' ],
 	[ coded => 'SELECT FROM coded WHERE code = 1 FOR UPDATE; UPDATE coded SET v = 1 WHERE code = 1', '3|3|3' ],
 	[ coded => 'INSERT INTO coded VALUES (1) ON CONFLICT (code) DO UPDATE SET v = 1 WHERE false', '3|3|4' ],
