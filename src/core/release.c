@@ -2,7 +2,7 @@
  * core/release.c - which releases the other members run.
  *
  * A member's release is known from its last frame.  Frames of releases before 1.6 are refused
- * (group/receive.c), so such a member is unreachable.
+ * (group/receive.c), so such a member is unreachable.  After the upgrade, so are those of 1.6.
  */
 #include "core/release.h"
 
@@ -23,6 +23,33 @@ mg_node_hears_1_6(const mg_node *node)
 		if (p->kind == MG_PEER_MEMBER && p->spoke && !p->runs_1_7)
 			return true;
 	return false;
+}
+
+void
+mg_node_set_refuses_1_6(mg_node *node, bool refuses)
+{
+	node->refuses_1_6 = refuses;
+}
+
+/*
+ * Returns true if the frame must be refused because it is of release 1.6.
+ *
+ * If the view names the sender's generation, its writesets are ordered whatever this node does, and
+ * the host must learn of it.  Members of other branches are heard, so that those can be reported.
+ */
+bool
+mg_is_late_release(const mg_node *node, const mg_frame_header *fh)
+{
+	int			m;
+
+	if (!node->refuses_1_6 || (fh->flags & MG_FRAME_BEFORE_1_7) == 0)
+		return false;
+	if (fh->member == 0)
+		return true;
+	if (fh->cluster_hash != node->cluster_hash)
+		return false;
+	m = mg_view_find(&node->latest, fh->member);
+	return m < 0 || node->latest.members[m].life != fh->life;
 }
 
 /* The writesets of a member's earlier generation can be ordered until a view names the new one. */

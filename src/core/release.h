@@ -17,4 +17,11 @@ extern bool mg_node_hears_1_6(const mg_node *node);
  */
 extern bool mg_node_is_past_1_6(const mg_node *node);
 
+/*
+ * Sets whether frames of release 1.6 are refused, so that such a node can neither join nor return
+ * through this one.  A new node accepts them.  A process that another leader has admitted is still
+ * heard, so mg_node_hears_1_6() reports it.
+ */
+extern void mg_node_set_refuses_1_6(mg_node *node, bool refuses);
+
 #endif							/* MG_CORE_RELEASE_H */

@@ -165,6 +165,44 @@ the_upgrade_waits_for_each_member_and_the_floor(void **state)
 	assert_true(mg_cert_floor(node->cert) > last_of_1_6);
 }
 
+/* Restarts node 2 with release 1.6. */
+static void
+return_to_1_6(world *w)
+{
+	w->h[2].flipped_flags = MG_FRAME_BEFORE_1_7;
+	restart(w, 2);
+	run_for(w, 8 * SECOND_US, 0);
+}
+
+static void
+release_1_6_is_refused_after_the_upgrade(void **state)
+{
+	world	   *w = *state;
+
+	mg_node_set_refuses_1_6(w->h[0].node, true);
+	mg_node_set_refuses_1_6(w->h[1].node, true);
+	return_to_1_6(w);
+	assert_int_equal(mg_node_view(w->h[0].node)->n, 2);
+	assert_false(mg_node_hears_1_6(w->h[0].node));
+
+	node_start(w, 2, 0, false);
+	join(w, 2, w->h[0].address);
+	run_for(w, SECOND_US, 0);
+	assert_non_null(strstr(w->h[2].answer, "the joining node " MG_LATE_RELEASE));
+	assert_int_equal(w->h[2].snapshots, 0);
+}
+
+static void
+a_member_that_the_leader_admits_is_heard(void **state)
+{
+	world	   *w = *state;
+
+	mg_node_set_refuses_1_6(w->h[1].node, true);
+	return_to_1_6(w);
+	assert_int_equal(mg_node_view(w->h[1].node)->n, 3);
+	assert_true(mg_node_hears_1_6(w->h[1].node));
+}
+
 /* The evicted node does not hear of its eviction, and its writesets are still on their way. */
 static void
 an_eviction_damages_no_frame(void **state)
@@ -194,6 +232,8 @@ main(void)
 		cmocka_unit_test_setup_teardown(a_release_before_1_6_is_refused, begin, end),
 		cmocka_unit_test_setup_teardown(the_upgrade_waits_for_each_member_and_the_floor, begin,
 										end),
+		cmocka_unit_test_setup_teardown(release_1_6_is_refused_after_the_upgrade, begin, end),
+		cmocka_unit_test_setup_teardown(a_member_that_the_leader_admits_is_heard, begin, end),
 		cmocka_unit_test_setup_teardown(an_eviction_damages_no_frame, begin, end),
 	};
 

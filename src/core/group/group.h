@@ -649,6 +649,7 @@ struct mg_node
 	mg_pace		pace;
 	int64_t		old_member_us;	/* when a member older than release 1.6 was last heard, 0: never */
 	mg_seqno	all_1_7_from;	/* no writeset from this seqno on is of release 1.6; 0: not known */
+	bool		refuses_1_6;	/* see mg_node_set_refuses_1_6() */
 	uint64_t	frames_damaged;
 	uint64_t	held_back_us;	/* leader: so long commits have waited for a member that lags ... */
 	int64_t		held_back_since;	/* ... and wait now, 0: they do not */
@@ -888,6 +889,8 @@ extern void mg_peers_tick(mg_node *node);
 #define MG_OLD_RELEASE		"runs a release of mgrepl before 1.6"
 #define MG_OLD_RELEASE_HINT	"Upgrade all nodes and arbitrators to 1.6 first, or stop them all and upgrade them together."
 extern bool mg_hears_old_member(const mg_node *node);
+#define MG_LATE_RELEASE		"runs mgrepl 1.6, but the upgrade to 1.7 is complete"
+extern bool mg_is_late_release(const mg_node *node, const mg_frame_header *fh);
 extern void mg_release_tick(mg_node *node);
 extern void mg_put_payload(mg_node *node, const mg_pending *p);
 extern void mg_put_payload_except(mg_node *node, uint32_t omitted, const mg_pending *p);

@@ -925,6 +925,15 @@ mg_on_receive(mg_node *node, const mg_input *in)
 	}
 	if (takes_report(node, in, r))
 		return;
+	if (mg_is_late_release(node, &fh))
+	{
+		node->frames_damaged++;
+		log_refused(node, "frame from %s refused: it " MG_LATE_RELEASE ". Upgrade that node.",
+					fh.member != 0 ? mg_member_label(node, NULL, fh.member).text : "a joining node");
+		if (mg_msg_next(&r, &type, &body) && type == MG_MSG_JOIN_REQUEST)
+			refuse_joiner(node, &fh, body, "the joining node " MG_LATE_RELEASE);
+		return;
+	}
 	i = sender(node, &fh);
 	fh.votes_only = in->text != NULL ? in->up :
 		i >= 0 && node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].role == MG_ROLE_ARBITRATOR;

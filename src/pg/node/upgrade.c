@@ -40,6 +40,13 @@ mgrepl_upgrade_is_complete(void)
 	return extension_is_updated() && members_are_upgraded();
 }
 
+bool
+mgrepl_upgrade_refuses_1_6(void)
+{
+	return mgrepl_upgrade_is_complete() &&
+		pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES;
+}
+
 void
 mgrepl_upgrade_check_extension(void)
 {
