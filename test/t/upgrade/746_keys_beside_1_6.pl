@@ -136,7 +136,8 @@ sub refuses_old_node
 {
 	my ($i, $offset, $name) = @_;
 
-	ok($c->node($i)->wait_for_log(qr/refused: it runs mgrepl 1[.]6, but the upgrade/, $offset), $name);
+	ok($c->node($i)->wait_for_log(qr/refused: it runs mgrepl 1[.]6, but the upgrade/, $offset),
+		$name);
 	is($c->sql($i, q{SELECT count(*) FROM mgrepl.members WHERE name = 'n1' AND synced}),
 		0, '... which does not become a member');
 	ok(!is_upgrading($i), '... and the upgrade stays complete');
