@@ -403,6 +403,23 @@ take_grant(Request *request, const mg_lock_op *grant)
 	}
 }
 
+/*
+ * Starts lock_timeout if the request can wait for another transaction.  A row waits for an
+ * escalation even with NOWAIT, and this node may learn of that only after sending the request.
+ */
+static void
+start_timeout(Request *request)
+{
+	for (int i = 0; i < request->n && request->since_us == 0; i++)
+	{
+		const mg_lock_op *lock = &request->locks[i];
+
+		if ((lock->flags & MG_LOCK_NOWAIT) == 0 ||
+			(lock->kind == MG_LOCK_ROW && mgrepl_lock_meets_escalation(lock->table)))
+			request->since_us = mg_clock_monotonic_us();
+	}
+}
+
 /* Returns false if the request has been lost. */
 static bool
 wait_for_answer(Request *request)
@@ -426,6 +443,7 @@ wait_for_answer(Request *request)
 			break;
 		if (gives_up(request))
 			return false;
+		start_timeout(request);
 		if (now_us >= check_us)
 		{
 			ask_for_deadlock_check();
@@ -551,14 +569,6 @@ accept_fenced(const Request *request)
 	return true;
 }
 
-/* A row waits for an escalation even with NOWAIT, so lock_timeout must apply then. */
-static bool
-may_wait(const mg_lock_op *lock)
-{
-	return (lock->flags & MG_LOCK_NOWAIT) == 0 ||
-		(lock->kind == MG_LOCK_ROW && mgrepl_lock_meets_escalation(lock->table));
-}
-
 MgLockResult
 mgrepl_lock_request(mg_lock_op *locks, int n)
 {
@@ -577,8 +587,7 @@ mgrepl_lock_request(mg_lock_op *locks, int n)
 		claims = post(locks, n, &request.after);
 		if (claims && mgrepl_order_committed() >= request.after)
 			return MG_LOCK_RESULT_GRANTED;
-		if (request.since_us == 0 && may_wait(&locks[0]))
-			request.since_us = mg_clock_monotonic_us();
+		start_timeout(&request);
 		answered = complete_or_abandon(&request, claims);
 		if (answered && request.result == MG_LOCK_RESULT_GRANTED &&
 			(!mg_lock_is_fenced(locks[0].kind) || accept_fenced(&request)))

@@ -117,6 +117,14 @@ ok(start_waiting($watcher, $other, 'BEGIN; SELECT FROM t WHERE id = 20 FOR UPDAT
 is(outcome($batch->run('COMMIT')) . outcome($other->finish), '', '... and commits');
 roll_back($other);
 
+# The insertion requests its own value and the referenced row together.
+must($other, q{BEGIN; SET LOCAL lock_timeout = '1s'; SET LOCAL statement_timeout = '1min'});
+must($other, 'INSERT INTO child VALUES (100, NULL)');
+must($batch, 'BEGIN; SELECT FROM t WHERE id <= 10 FOR UPDATE');
+is(outcome($other->run('INSERT INTO child VALUES (101, 20)')), '55P03',
+	'lock_timeout ends the wait for an escalation in a referenced table');
+roll_back($batch, $other);
+
 must($batch, 'BEGIN; SAVEPOINT s; UPDATE t SET v = 0; ROLLBACK TO s');
 is(outcome($other->run('UPDATE t SET v = 7 WHERE id = 10')), '',
 	'an escalation ends with its savepoint');
