@@ -132,6 +132,13 @@ is_explicit(const HeldLock *lock)
 		(lock->key->name.kind == MG_LOCK_TABLE && lock->mode > MG_LOCK_ROW_EXCLUSIVE);
 }
 
+/* Without any budget, an escalation is the transaction's only lock on rows. */
+static bool
+holds_explicit_locks(void)
+{
+	return n_explicit > 0 || n_escalations > 0;
+}
+
 static void
 pop_to(uint32 mark)
 {
@@ -191,7 +198,7 @@ request_batch(Batch *batch)
 	}
 	batch->n = 0;
 	result = mgrepl_lock_request(batch->locks, n);
-	if (n_explicit == 0)
+	if (!holds_explicit_locks())
 		restarts = pg_atomic_read_u32(&mgrepl_lock_shared->restarts);
 	for (int i = 0; i < n && result == MG_LOCK_RESULT_GRANTED; i++)
 	{
@@ -626,7 +633,7 @@ void
 mgrepl_held_locks_check(void)
 {
 	mgrepl_lock_fence_check();
-	if (n_explicit == 0)
+	if (!holds_explicit_locks())
 		return;
 	mgrepl_node_require(MG_SERVE_FURTHER_WRITES);
 	if (restarts != pg_atomic_read_u32(&mgrepl_lock_shared->restarts) && !mgrepl_capture_pending())

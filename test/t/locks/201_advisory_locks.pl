@@ -132,6 +132,9 @@ for my $node ($near, $far)
 }
 
 # ---- a commit on a node that applies nothing ----
+my $escalated = $c->session(3);
+must($escalated, 'SET mgrepl.lock_memory = 0');
+must($escalated, 'BEGIN; SELECT FROM t FOR KEY SHARE');
 must($three, 'BEGIN; SELECT pg_advisory_xact_lock(6); INSERT INTO u VALUES (6)');
 stall(3);
 must($two, 'INSERT INTO u VALUES (2)');
@@ -140,20 +143,22 @@ is(must($two, 'SELECT pg_advisory_xact_lock(6); SELECT sum(v) FROM u'), "\n8",
 	'a stalled node does not keep the lock of a committed transaction');
 $c->resume(3);
 ok($three->finish->{ok}, '... which succeeds there later');
+is(outcome($escalated->run('COMMIT')), '40001', 'a reader learns that its escalation was lost');
+$escalated->quit;
 
-# ---- a full lock table: 28 transactions want 9,700 rows each ----
+# ---- more locks than release 1.6 allows: 28 transactions want 9,700 rows each ----
 must($two, 'INSERT INTO t SELECT generate_series(2, 9700)');
 $two = $c->session($leader);
 $three = $c->session($near);
 my @holders = map { $c->session($leader) } 1 .. 28;
 my $all = 'BEGIN; SELECT count(*) FROM (SELECT FROM t FOR KEY SHARE) s';
 must($_, $all) for @holders;
-is(must($two, 'UPDATE u SET v = 3 WHERE v = 2 RETURNING v'), 3, 'further rows need no lock');
+is(must($two, 'UPDATE u SET v = 3 WHERE v = 2 RETURNING v'), 3, 'further rows can be locked');
 is(outcome($two->run('SELECT count(pg_advisory_xact_lock(g)) FROM generate_series(11, 8300) g')),
-	'53200', 'for advisory locks, a full lock table is a clear error');
-ok(is_free(3), '... on that node alone');
+	8290, '... and so can advisory keys');
+ok(is_free(3), '... on other nodes too');
 is(must($watcher, 'SELECT count(*) FROM mgrepl.locks'), 10000, 'the view has a limit');
 must($_, 'ROLLBACK') for @holders;
-is(must($two, 'SELECT pg_try_advisory_xact_lock(3)'), 't', '... and the node recovers');
+is(must($two, 'SELECT pg_try_advisory_xact_lock(3)'), 't', 'the node goes on afterward');
 
 done_testing();

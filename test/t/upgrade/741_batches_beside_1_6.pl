@@ -15,7 +15,8 @@ my $c = $release->cluster(
 	mode         => 'transparent',
 	calm         => 1,
 	fixed_leader => 1,
-	conf         => "mgrepl.retry_autocommit = 0\n",
+	conf         => "mgrepl.retry_autocommit = 0\nmax_connections = 50\n"
+		. "max_locks_per_transaction = 512\n",
 	setup        => 'CREATE TABLE t (id int PRIMARY KEY, v int);
 		INSERT INTO t SELECT generate_series(1, 10500), 0');
 
@@ -58,7 +59,20 @@ is(must($inserter, 'UPDATE t SET v = 0 WHERE id = 1 RETURNING v'), 0, 'a load bl
 ok(start_waiting($load, $inserter, 'INSERT INTO t VALUES (22000, 0)'), '... but holds its values');
 must($load, 'COMMIT');
 is(outcome($inserter->finish), '23505', '... until it commits');
-$_->quit for $load, $inserter;
+
+# A node stays below the limit of the 1.6 leader, although 28 transactions want 9,700 rows each.
+my @holders = map { $c->session(3) } 1 .. 28;
+must($load, 'RESET mgrepl.lock_memory');
+must($_, 'BEGIN; SELECT count(*) FROM (SELECT FROM t WHERE id <= 9700 FOR KEY SHARE) s')
+	for @holders;
+is(must($load, 'UPDATE t SET v = 3 WHERE id = 10000 RETURNING v'), 3, 'further rows need no lock');
+my $advisory = 'SELECT count(pg_advisory_xact_lock(g)) FROM generate_series(1, 18000) g';
+is(outcome($load->run($advisory)), '53200', 'for advisory locks, a full lock table is an error');
+like($load->run($advisory)->{message}, qr/too many cluster-wide locks/, '... which names the cause');
+is(must($inserter, 'SELECT pg_try_advisory_xact_lock(0)'), 't', '... on that node alone');
+must($_, 'ROLLBACK') for @holders;
+is(must($load, 'SELECT pg_try_advisory_xact_lock(-1)'), 't', '... and the node recovers');
+$_->quit for $load, $inserter, @holders;
 
 upgrade(1);
 if ($c->leader(3) == 2)
