@@ -83,7 +83,7 @@ sub _compile
 		qr/bypassing nonessential maintenance/);
 	append_to_file("$dir/xids.c", $source);
 	system_or_bail(qw(cc -D_GNU_SOURCE -shared -fPIC), '-o', "$dir/xids.so", "$dir/xids.c",
-		'-I' . $c->node(1)->config_data('--includedir-server'));
+		map { '-I' . $c->node(1)->config_data($_) } qw(--includedir-server --includedir));
 	return "$dir/xids.so";
 }
 
