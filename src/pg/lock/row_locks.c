@@ -66,19 +66,33 @@ begin_work(MgRowLocks *work, Relation rel)
 	return true;
 }
 
+/* Notes how this existing row is named. */
+static void
+note_naming(MgRowLocks *work, TupleTableSlot *row)
+{
+	HeapTuple	tuple = ExecFetchSlotHeapTuple(row, false, NULL);
+
+	work->was_updated = (tuple->t_data->t_infomask & HEAP_UPDATED) != 0;
+	work->by_content = mgrepl_keys_locked_by_content(work->keys, row);
+}
+
 /*
  * FOR KEY SHARE permits updates, and a name made from the content changes with them.  So it also
- * locks all such rows of the table against FOR UPDATE and deletion.  These two modes conflict with
- * each other, but neither conflicts with itself.
+ * locks the table's updated rows against FOR UPDATE and deletion.  These two modes conflict with
+ * each other, but neither conflicts with itself.  A row that was never updated has had only one
+ * name, so the lock on that name is enough.
  */
 static bool
-lock_keyless_rows(uint64 table, mg_key_strength strength, bool wait)
+lock_updated_rows(const MgRowLocks *work, uint64 table, bool wait)
 {
+	mg_key_strength strength = mg_key_get_strength(work->list.keys[0].key);
 	mg_row_key	all = {.table = table,.key = table};
 
 	if (strength == MG_KEY_KEY_SHARE)
 		return mgrepl_hold_row_keys(&all, 1, MG_LOCK_ROW_EXCLUSIVE, wait);
-	return strength != MG_KEY_UPDATE || mgrepl_hold_row_keys(&all, 1, MG_LOCK_SHARE, wait);
+	if (strength == MG_KEY_UPDATE && work->was_updated)
+		return mgrepl_hold_row_keys(&all, 1, MG_LOCK_SHARE, wait);
+	return true;
 }
 
 /* Returns true if the leader will check the keys at the commit instead. */
@@ -96,8 +110,7 @@ hold(MgRowLocks *work, mg_lock_mode table_mode, bool wait)
 	uint64		table = mgrepl_keys_table(work->keys);
 
 	return mgrepl_hold_rows(table, table_mode, work->list.keys, work->list.n, wait) &&
-		(!work->by_content ||
-		 lock_keyless_rows(table, mg_key_get_strength(work->list.keys[0].key), wait));
+		(!work->by_content || lock_updated_rows(work, table, wait));
 }
 
 static void
@@ -260,7 +273,7 @@ mgrepl_row_locks_before_change(MgRowLocks *work, Relation rel, ItemPointer tid,
 		mgrepl_keys_to_lock(work->keys, rel, old_row, new_row, true, &work->list);
 	if (work->list.n > 0)
 	{
-		work->by_content = mgrepl_keys_locked_by_content(work->keys, old_row);
+		note_naming(work, old_row);
 		reach_row(work->list.keys[0].key, old_row);
 		if (new_row != NULL && mgrepl_row_locks_at_last_row)
 			mgrepl_keys_referenced(work->keys, rel, old_row, new_row, &work->referenced);
@@ -377,9 +390,12 @@ key_of_newest(MgRowLocks *work, ItemPointerData tid, mg_key_strength strength)
 	work->newest = tid;
 	if (found)
 		key = mgrepl_keys_row_to_lock(work->keys, row, strength);
-	work->by_content = key.key != 0 && mgrepl_keys_locked_by_content(work->keys, row);
+	work->by_content = false;
 	if (key.key != 0)
+	{
+		note_naming(work, row);
 		reach_row(key.key, row);
+	}
 	work->list.n = 0;
 	mgrepl_keys_list_names(work->keys, row, key, &work->list);
 	ExecDropSingleTupleTableSlot(row);
@@ -393,9 +409,12 @@ lock_newest(MgRowLocks *work, ItemPointerData tid, mg_key_strength strength, boo
 	mg_key		held = 0;
 	uint32		mark = PG_UINT32_MAX;
 
-	for (mg_row_key key; (key = key_of_newest(work, tid, strength)).key != 0 && key.key != held;
-		 held = key.key)
+	for (mg_row_key key; (key = key_of_newest(work, tid, strength)).key != 0; held = key.key)
 	{
+		/* Updates may have led back to the same content, by way of other names. */
+		if (key.key == held)
+			return !work->by_content ||
+				lock_updated_rows(work, mgrepl_keys_table(work->keys), wait);
 		mgrepl_held_rows_release(mark); /* the outdated key */
 		mark = mgrepl_held_locks_mark();
 		if (!stays_unlocked(work) && !hold(work, MG_LOCK_ROW_SHARE, wait))

@@ -1,5 +1,5 @@
 # In a table without a key, removing rows does not conflict with adding equal ones.  Appliers still
-# remove a row only after its insertion, and only once.
+# remove a row only after its insertion, and only once.  FOR KEY SHARE protects its row from removal.
 
 use strict;
 use warnings;
@@ -79,6 +79,43 @@ $c->one_behind_the_other(3, 'INSERT INTO delta SELECT 7, 1 FROM generate_series(
 	'DELETE FROM delta WHERE hits = 1');
 hits_are('2', 'a deletion is applied after the insertion');
 is($c->status(3, 'apply_retries'), $retries, '... at the first attempt');
+
+# FOR KEY SHARE leaves other rows free, and still protects its own row after an update.
+must($_, 'SET mgrepl.mode = transparent') for $one, $two;
+my $share = 'SELECT hits FROM delta WHERE hits = 1 FOR KEY SHARE';
+
+sub attempt
+{
+	my ($sql) = @_;
+
+	must($two, 'BEGIN');
+	$two->start($sql);
+	my $result = outcome($two->finish);
+	must($two, 'ROLLBACK');
+	return $result;
+}
+
+reset_rows('VALUES (7, 1), (7, 2)');
+must($one, "BEGIN; $share");
+is(attempt('SELECT hits FROM delta FOR UPDATE SKIP LOCKED'), 2, 'FOR KEY SHARE locks only its row');
+is(attempt('SET LOCAL lock_timeout = 30000; DELETE FROM delta WHERE hits = 2 RETURNING hits'),
+	2, '... so another one can be deleted');
+must($two, 'UPDATE delta SET hits = 3 WHERE hits = 1');
+is(attempt('SELECT hits FROM delta FOR UPDATE SKIP LOCKED'), 2, '... also after its update');
+is(attempt('SET LOCAL lock_timeout = 100; DELETE FROM delta WHERE hits = 3'),
+	'55P03', '... which does not let it be deleted');
+must($one, 'ROLLBACK');
+
+reset_rows('VALUES (7, 1), (7, 2)');
+must($one, 'BEGIN; DELETE FROM delta WHERE hits = 2');
+is(attempt('SELECT hits FROM delta FOR KEY SHARE SKIP LOCKED'), 1, 'a deletion locks only its row');
+must($one, 'ROLLBACK');
+
+# The update is made on node 3, so node 2 has the new version from its applier.
+must($one, "BEGIN; $share");
+$c->sql(3, 'SET mgrepl.mode = transparent; UPDATE delta SET hits = 3 WHERE hits = 1');
+is(attempt('SELECT hits FROM delta FOR UPDATE SKIP LOCKED'), 2, 'the lock follows an applied update');
+must($one, 'ROLLBACK');
 
 # Each row that a client was told it deleted is gone, on all nodes.
 reset_rows('VALUES (8, 0)');
