@@ -6,6 +6,10 @@
  */
 #include "postgres.h"
 
+#include <unistd.h>
+
+#include "storage/ipc.h"
+
 #include "core/base.h"
 #include "host/os/thread_memory.h"
 #include "pg/condition/memory.h"
@@ -17,6 +21,7 @@
 #define HOLDS_US	INT64CONST(5000000)
 
 static int	failure_level = ERROR;
+static bool is_short_at_exit = false;
 
 static void
 report_failure(size_t bytes)
@@ -34,9 +39,30 @@ mgrepl_memory_install(void)
 	mg_out_of_memory_handler = report_failure;
 }
 
+/*
+ * Ends the provider without the libraries' destructors while memory is short.  If one of them needs
+ * thread-local storage, the dynamic loader exits with status 127, which restarts the whole server.
+ */
+static void
+skip_destructors(int status, void *arg)
+{
+	if (proc_exit_inprogress && is_short_at_exit)
+		_exit(status);
+}
+
+/* Shared memory is detached by the time that exit() runs. */
+static void
+note_exit(int code, Datum arg)
+{
+	is_short_at_exit = mg_thread_memory_has_failed() || mgrepl_lacks_memory();
+}
+
 void
 mgrepl_memory_guard_provider(void)
 {
+	before_shmem_exit(note_exit, 0);
+	if (on_exit(skip_destructors, NULL) != 0)
+		mg_out_of_memory(0);
 	failure_level = FATAL;
 	mg_thread_memory_guard();
 }
