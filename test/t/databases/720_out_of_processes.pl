@@ -60,6 +60,19 @@ my %causes = (
 	'failing forks'   => [ 'idle1', sub { MgProcesses::fail_forks($postmaster) } ],
 	'flood of logins' => [ 'idle2', sub { MgProcesses::flood($node) } ]);
 
+# From PostgreSQL 18 on, background workers have child slots of their own, which logins cannot take.
+if ($c->major >= 18)
+{
+	my ($idle, $cause) = @{ delete $causes{'flood of logins'} };
+	my $undo = $cause->();
+
+	MgCluster::wait_for('a login to fail', sub { $node->psql('postgres', 'SELECT') != 0 });
+	$c->in($idle)->sql(1, $insert);
+	is(outcome($session->run("$insert; SELECT true")), 't', 'flood of logins: the node applies');
+	$undo->();
+	MgCluster::wait_for('a login to succeed', sub { $node->psql('postgres', 'SELECT') == 0 });
+}
+
 for my $name (sort keys %causes)
 {
 	my ($idle, $cause) = @{ $causes{$name} };
