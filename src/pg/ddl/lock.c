@@ -682,6 +682,58 @@ mgrepl_ddl_wait_create_view(Node *parsetree)
 					   AccessExclusiveLock, false);
 }
 
+/*
+ * Takes SHARE UPDATE EXCLUSIVE in the cluster only.  A wait for the local holders would include
+ * autovacuum, which the statement's own request cancels.
+ */
+static void
+lock_described(RangeVar *name)
+{
+	Oid			relid = RangeVarGetRelid(name, NoLock, true);
+
+	if (mgrepl_is_transparent() && is_own(relid))
+		mgrepl_table_lock_for_ddl(list_make1_oid(relid), ShareUpdateExclusiveLock);
+}
+
+/* For a table's other parts, such as a trigger, PostgreSQL takes only ACCESS SHARE on the table. */
+static void
+lock_described_object(ObjectType type, Node *object)
+{
+	List	   *names = (List *) object;
+
+	if (type == OBJECT_TABLE || type == OBJECT_VIEW || type == OBJECT_MATVIEW ||
+		type == OBJECT_FOREIGN_TABLE || type == OBJECT_SEQUENCE)
+		lock_described(makeRangeVarFromNameList(names));
+	else if (type == OBJECT_COLUMN && list_length(names) > 1)
+		lock_described(makeRangeVarFromNameList(list_delete_last(list_copy(names))));
+}
+
+void
+mgrepl_ddl_wait_comment(Node *parsetree)
+{
+	CommentStmt *stmt = castNode(CommentStmt, parsetree);
+
+	lock_described_object(stmt->objtype, stmt->object);
+}
+
+void
+mgrepl_ddl_wait_security_label(Node *parsetree)
+{
+	SecLabelStmt *stmt = castNode(SecLabelStmt, parsetree);
+
+	lock_described_object(stmt->objtype, stmt->object);
+}
+
+void
+mgrepl_ddl_wait_create_statistics(Node *parsetree)
+{
+	ListCell   *lc;
+
+	foreach(lc, castNode(CreateStatsStmt, parsetree)->relations)
+		if (IsA(lfirst(lc), RangeVar))
+			lock_described(lfirst(lc));
+}
+
 void
 mgrepl_ddl_wait_for_tables(const DdlStatementType *type, Node *parsetree)
 {

@@ -60,6 +60,9 @@ extern void mgrepl_ddl_wait_alter_sequence(Node *parsetree);
 extern void mgrepl_ddl_wait_refresh(Node *parsetree);
 extern void mgrepl_ddl_wait_rename(Node *parsetree);
 extern void mgrepl_ddl_wait_create_view(Node *parsetree);
+extern void mgrepl_ddl_wait_comment(Node *parsetree);
+extern void mgrepl_ddl_wait_security_label(Node *parsetree);
+extern void mgrepl_ddl_wait_create_statistics(Node *parsetree);
 
 /*
  * The same for who may still see what it ends, if it does.  Each of them may want a lock on keys:

@@ -195,6 +195,7 @@ static const DdlStatementType statement_types[] = {
 		.what = DDL_REPLICATED,
 		.is_noop = mgrepl_ddl_noop_create_statistics,
 		.plan = mgrepl_ddl_plan_statistics,
+		.wait = mgrepl_ddl_wait_create_statistics,
 	},
 	[T_AlterStatsStmt] = {
 		.what = DDL_REPLICATED,
@@ -298,6 +299,7 @@ static const DdlStatementType statement_types[] = {
 		.plan = mgrepl_ddl_plan_any_object,
 		.name = offsetof(CommentStmt, object),
 		.object_type = offsetof(CommentStmt, objtype),
+		.wait = mgrepl_ddl_wait_comment,
 		.before = mgrepl_ddl_before_comment,
 	},
 	[T_SecLabelStmt] = {
@@ -305,6 +307,7 @@ static const DdlStatementType statement_types[] = {
 		.plan = mgrepl_ddl_plan_security_label,
 		.name = offsetof(SecLabelStmt, object),
 		.object_type = offsetof(SecLabelStmt, objtype),
+		.wait = mgrepl_ddl_wait_security_label,
 		.before = mgrepl_ddl_before_security_label,
 	},
 

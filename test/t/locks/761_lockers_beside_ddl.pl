@@ -57,6 +57,17 @@ for my $mode (qw(transparent optimistic))
 	  'TRUNCATE orders CASCADE', 'DROP TABLE line', 'GRANT USAGE ON SEQUENCE orders_id_seq TO clerk';
 }
 
+# ---- DDL that only describes a table takes SHARE UPDATE EXCLUSIVE on it ----
+for my $ddl (q{COMMENT ON TABLE product IS 'x'}, q{COMMENT ON COLUMN product.price IS 'x'},
+	'CREATE STATISTICS prices ON price, maker FROM product')
+{
+	my $lock = 'LOCK product IN SHARE MODE';
+
+	is(beside($lock, $ddl, 300), '55P03', "$ddl waits for LOCK TABLE");
+	is(beside($ddl, "DO 'BEGIN $lock NOWAIT; END'", $patience), '55P03', 'and blocks it');
+	is(beside('UPDATE product SET price = 1', $ddl, $patience), 'ok', 'but passes a writer');
+}
+
 # ---- DDL that changes the sequence stops its allocations ----
 # An optimistic session takes no cluster-wide lock, so only the sequence's key can stop it.
 must($client, 'SET mgrepl.mode = optimistic');
