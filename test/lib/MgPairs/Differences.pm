@@ -68,6 +68,34 @@ sub _fails_to_serialize
 	return MgPairs::Runner::text_of($outcome) =~ /ERROR 40001/;
 }
 
+# Returns true if the second session has found an existing value without a wait.  If the holder frees
+# that value only in its later statements, the second session counts as the earlier transaction.
+sub _finds_kept_value
+{
+	my ($pair, $got, $expected, $one_server) = @_;
+	my $skips   = "@{ $pair->{meeting} }" =~ /DO NOTHING/;
+	my $refuses = sub { return $skips && $_[0]{meeting} =~ /ERROR 40001/; };
+
+	return 0 if $got->{waits} || !($skips || $got->{meeting} =~ /ERROR (?:23505|23P01)/);
+	return 0 if !_same($got, $one_server->('ROLLBACK'), 'meeting');
+	return 1 if _same($got, $expected) || $refuses->($expected);
+	return 0 if !$pair->{later};
+	my $before = $one_server->('held only');
+
+	return (_same($got, $before, 'meeting') || $refuses->($before))
+	  && _same($got, $one_server->('second holder'));
+}
+
+# Returns true if the holder has skipped a row before its node applied the second session's update.
+sub _skips_updated_row
+{
+	my ($pair, $got, $expected, $one_server) = @_;
+
+	return $pair->{later} && "@{ $pair->{later} }" =~ /DO NOTHING/
+	  && "@{ $pair->{meeting} }" =~ / SET / && !$got->{waits} && !$expected->{waits}
+	  && $expected->{later} eq 'ERROR 40001' && _same($got, $one_server->('holder second'));
+}
+
 my $serializable = 'BEGIN ISOLATION LEVEL SERIALIZABLE';
 
 our @entries = (
@@ -78,14 +106,7 @@ our @entries = (
 			shape   => shape('primary'),
 			held    => ['UPDATE t SET v = 1 WHERE id = $1 + 1'],
 			meeting => ['INSERT INTO t (id) VALUES ($1 + 1)'] },
-		explains => sub {
-			my ($pair, $got, $expected, $one_server) = @_;
-			my $skips = "@{ $pair->{meeting} }" =~ /DO NOTHING/;
-
-			return !$got->{waits} && _same($got, $one_server->('ROLLBACK'), 'meeting')
-			  && ($skips || $got->{meeting} =~ /ERROR (?:23505|23P01)/)
-			  && (_same($got, $expected) || ($skips && $expected->{meeting} =~ /ERROR 40001/));
-		},
+		explains => sub { return _finds_kept_value(@_) || _skips_updated_row(@_); },
 	},
 	{
 		manual => 'A multi-row statement that is going to fail',
@@ -185,7 +206,7 @@ our @entries = (
 	},
 	{
 		dimensions => [qw(ddl roles)],
-		manual => 'A `DROP` fails because its object does not exist',
+		manual => 'fails because its object does not exist',
 		reason => 'A missing object has no dependents to reserve, so the statement reserves more.',
 		case   => {
 			shape         => shape('teams'),
@@ -196,7 +217,8 @@ our @entries = (
 			my ($pair, $got, $expected) = @_;
 			my $at = $got->{waits} - 1;
 
-			return _only_waits($got, $expected) && $pair->{meeting}[$at] =~ /^DROP/
+			return _only_waits($got, $expected)
+			  && $pair->{meeting}[$at] =~ /^(?:DROP|ALTER FUNCTION|ALTER TYPE)/
 			  && (split /; /, $got->{meeting})[$at] =~ /^ERROR (?:42P01|42704|42883)/;
 		},
 	},
@@ -265,6 +287,25 @@ our @entries = (
 			my ($pair, $got, $expected, $one_server) = @_;
 			return MgPairs::Isolation::both_serializable($pair) && _fails_to_serialize($expected)
 			  && _is_serializable($got, $one_server);
+		},
+	},
+	{
+		dimensions => ['isolation'],
+		manual => 'adds a unique value that another node has freed since its snapshot',
+		reason => 'A writeset has one position for all its keys, and the reads need the snapshot.',
+		case   => {
+			shape   => shape('primary'),
+			held    => ['DELETE FROM t WHERE id = $1 + 1'],
+			meeting => [ $serializable, 'INSERT INTO t (id) VALUES ($1 + 1)', 'COMMIT' ] },
+		explains => sub {
+			my ($pair, $got, $expected, $one_server) = @_;
+			my ($held, $meeting) = map { "@{ $pair->{$_} }" } qw(held meeting);
+
+			return $pair->{meeting}[0] eq $serializable && $meeting =~ /INSERT|COPY| SET (?:id|u) /
+			  && $held =~ /DELETE| SET (?:id|u) / && share_values($held, $meeting)
+			  && $got->{waits} && $got->{waits} == $expected->{waits} && $got->{end} eq 'COMMIT'
+			  && $got->{meeting} eq $expected->{meeting} =~ s/; COMMIT$/; ERROR 40001/r
+			  && _same($got, $one_server->('holder'), qw(held later end rows));
 		},
 	},
 	{

@@ -294,6 +294,7 @@ sub _run_serially
 # Returns a function that runs a variant of the pair, and remembers its outcome.  The variants are:
 #
 #   ROLLBACK        the holder rolls back
+#   held only       the holder omits its later statements
 #   patient         the second session omits NOWAIT and SKIP LOCKED
 #   holder second   these transactions run serially; any order and subset is valid
 sub variants
@@ -305,9 +306,10 @@ sub variants
 	return sub {
 		my ($name) = @_;
 		return $outcomes{$name} //=
-			$name eq 'ROLLBACK' ? $self->run($pair, 'ROLLBACK')
-		  : $name eq 'patient'  ? $self->run({ %$pair, meeting => \@patient }, $end)
-		  :                       $self->_run_serially($pair, $end, split / /, $name);
+			$name eq 'ROLLBACK'  ? $self->run($pair, 'ROLLBACK')
+		  : $name eq 'held only' ? $self->run({ %$pair, later   => undef },     $end)
+		  : $name eq 'patient'   ? $self->run({ %$pair, meeting => \@patient }, $end)
+		  :                        $self->_run_serially($pair, $end, split / /, $name);
 	};
 }
 
