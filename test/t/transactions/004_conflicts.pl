@@ -396,11 +396,13 @@ for (
 		$_[0]->run('UPDATE guard SET open = NOT open WHERE id = 299; COMMIT; VACUUM guard');
 		$_[0]->start('SELECT') } ],
 	[ 'FOR KEY SHARE, and a first key', 'SELECT FROM rekeyed FOR KEY SHARE', 'SELECT FROM rekeyed FOR UPDATE', sub {
-		$_[0]->run('CREATE UNIQUE INDEX ON rekeyed (id)');
-		$_[0]->start('SELECT') } ],
+		my $pid = $_[0]->pid;
+		$_[0]->start('CREATE UNIQUE INDEX ON rekeyed (id)');
+		$c->wait_sql(1, "SELECT wait_event FROM pg_stat_activity WHERE pid = $pid", 'relation') } ],
 	[ 'FOR KEY SHARE, and a new key', 'SELECT FROM rekeyed FOR KEY SHARE', 'SELECT FROM rekeyed FOR UPDATE', sub {
-		$_[0]->run('CREATE UNIQUE INDEX a_first ON rekeyed (code)');
-		$_[0]->start('SELECT') } ],
+		my $pid = $_[0]->pid;
+		$_[0]->start('CREATE UNIQUE INDEX a_first ON rekeyed (code)');
+		$c->wait_sql(1, "SELECT wait_event FROM pg_stat_activity WHERE pid = $pid", 'relation') } ],
 	[ 'a row, and CLUSTER', 'SELECT FROM clustered FOR UPDATE; CLUSTER clustered', 'SELECT FROM clustered FOR UPDATE', sub { $_[0]->start('SELECT') } ],
 	[ 'a row, and its table in a savepoint', 'SELECT FROM guard WHERE id = 298 FOR UPDATE; SAVEPOINT s; LOCK TABLE guard; ROLLBACK TO s',
 		'SELECT FROM guard WHERE id = 298 FOR UPDATE', sub { $_[0]->start('SELECT') } ])
