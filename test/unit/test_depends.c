@@ -32,6 +32,7 @@ rows_follow_earlier_ddl(void **state)
 	mg_seqno	ddl;
 	mg_seqno	depends = second_depends_on(MG_WS_STATEMENT, &ddl);
 
+	(void) state;
 	assert_int_equal(depends, ddl);
 }
 
@@ -41,6 +42,7 @@ rows_do_not_follow_other_rows(void **state)
 	mg_seqno	rows;
 	mg_seqno	depends = second_depends_on(0, &rows);
 
+	(void) state;
 	assert_true(depends < rows);
 }
 
