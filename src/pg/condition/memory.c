@@ -21,7 +21,7 @@
 #define HOLDS_US	INT64CONST(5000000)
 
 static int	failure_level = ERROR;
-static bool is_short_at_exit = false;
+static bool has_lacked_memory = false;
 
 static void
 report_failure(size_t bytes)
@@ -33,36 +33,28 @@ report_failure(size_t bytes)
 			 bytes > 0 ? errdetail("Failed on request of size %zu in mgrepl.", bytes) : 0));
 }
 
-void
-mgrepl_memory_install(void)
-{
-	mg_out_of_memory_handler = report_failure;
-}
-
 /*
- * Ends the provider without the libraries' destructors while memory is short.  If one of them needs
- * thread-local storage, the dynamic loader exits with status 127, which restarts the whole server.
+ * Ends a worker that has lacked memory without the libraries' destructors.  If one of them cannot
+ * get thread-local storage, the dynamic loader exits with status 127, which restarts the server.
  */
 static void
 skip_destructors(int status, void *arg)
 {
-	if (proc_exit_inprogress && is_short_at_exit)
+	if (proc_exit_inprogress && has_lacked_memory)
 		_exit(status);
 }
 
-/* Shared memory is detached by the time that exit() runs. */
-static void
-note_exit(int code, Datum arg)
+void
+mgrepl_memory_install(void)
 {
-	is_short_at_exit = mg_thread_memory_has_failed() || mgrepl_lacks_memory();
+	mg_out_of_memory_handler = report_failure;
+	if (on_exit(skip_destructors, NULL) != 0)
+		report_failure(0);
 }
 
 void
 mgrepl_memory_guard_provider(void)
 {
-	before_shmem_exit(note_exit, 0);
-	if (on_exit(skip_destructors, NULL) != 0)
-		mg_out_of_memory(0);
 	failure_level = FATAL;
 	mg_thread_memory_guard();
 }
@@ -70,6 +62,7 @@ mgrepl_memory_guard_provider(void)
 void
 mgrepl_memory_note_shortage(void)
 {
+	has_lacked_memory = true;
 	pg_atomic_write_u64(&mgrepl_shared->out_of_memory_us, (uint64) mgrepl_now_us());
 }
 
