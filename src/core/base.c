@@ -66,7 +66,7 @@ mg_out_of_memory(size_t bytes)
 {
 	if (mg_out_of_memory_handler != NULL)
 		mg_out_of_memory_handler(bytes);
-	fprintf(stderr, "mgrepl: out of memory\n");
+	fprintf(stderr, "mgrepl: out of memory on a request of %zu bytes\n", bytes);
 	fflush(stderr);
 	abort();
 }

@@ -31,6 +31,7 @@
 #include "pg/node/xact_status.h"
 #include "pg/node/xids.h"
 #include "pg/patch/builtins.h"
+#include "pg/util/run_as.h"
 
 /* The WAL writer is a megabyte behind at most, and each number that was used takes more than 32 bytes of it. */
 #define LOST_NUMBERS_MAX	32768
@@ -57,32 +58,33 @@ skip_lost_numbers(uint64 count)
 {
 	TransactionId numbers[PGPROC_MAX_CACHED_SUBXIDS];
 	xl_xact_assignment record = {.nsubxacts = lengthof(numbers)};
-	int			saved_log_level = log_min_messages;
 
 	/* The two transactions take an XID each, and the count is rounded up to full records. */
 	int64		available = mgrepl_xid_supply().left - 2 - (int64) lengthof(numbers);
 
 	if (available <= 0)
 		return;
-	count = Min(count, (uint64) available);
 
-	/* Near the limit, PostgreSQL would log a warning for each XID.  An error ends the process. */
-	log_min_messages = Max(log_min_messages, ERROR);
 	StartTransactionCommand();
-	record.xtop = GetTopTransactionId();
-	for (uint64 n = 0; n < count; n += lengthof(numbers))
+	MG_RUN_WITH_SETTINGS(0);
 	{
-		for (int i = 0; i < lengthof(numbers); i++)
-			numbers[i] = XidFromFullTransactionId(GetNewTransactionId(true));
+		/* Near the limit, PostgreSQL would log a warning for each XID. */
+		MG_RUN_ASSIGN(log_min_messages, Max(log_min_messages, ERROR));
+		record.xtop = GetTopTransactionId();
+		for (uint64 n = 0; n < Min(count, (uint64) available); n += lengthof(numbers))
+		{
+			for (int i = 0; i < lengthof(numbers); i++)
+				numbers[i] = XidFromFullTransactionId(GetNewTransactionId(true));
 
-		/* As PostgreSQL does for its savepoints: a hot standby has no room for more that it has not heard of. */
-		XLogBeginInsert();
-		XLogRegisterData((char *) &record, MinSizeOfXactAssignment);
-		XLogRegisterData((char *) numbers, sizeof(numbers));
-		(void) XLogInsert(RM_XACT_ID, XLOG_XACT_ASSIGNMENT);
+			/* As for savepoints: a hot standby has no room for more XIDs that it has not heard of. */
+			XLogBeginInsert();
+			XLogRegisterData((char *) &record, MinSizeOfXactAssignment);
+			XLogRegisterData((char *) numbers, sizeof(numbers));
+			(void) XLogInsert(RM_XACT_ID, XLOG_XACT_ASSIGNMENT);
+		}
 	}
+	MG_END_RUN();
 	AbortCurrentTransaction();
-	log_min_messages = saved_log_level;
 
 	/* Numbers above the last one that has ended count as running. */
 	StartTransactionCommand();
