@@ -109,9 +109,9 @@ mg_lock_strengths_conflict(uint16_t a, uint16_t b)
 {
 	uint16_t	excluded = a & MG_STRENGTH_ADDS;
 
-	for (uint8_t mode = MG_LOCK_ACCESS_SHARE; mode <= MG_LOCK_ACCESS_EXCLUSIVE; mode++)
+	for (int mode = MG_LOCK_ACCESS_SHARE; mode <= MG_LOCK_ACCESS_EXCLUSIVE; mode++)
 		if ((a >> mode & 1) != 0)
-			excluded |= mg_lock_conflicts(mode);
+			excluded |= mg_lock_conflicts((uint8_t) mode);
 	return (excluded & b) != 0;
 }
 

@@ -18,8 +18,9 @@
 extern bool mgrepl_skipped_rely_on(TransactionId prepared, mg_seqno seqno);
 
 /*
- * The writeset has a lock that can be taken only in its turn, and has begun earlier.  Raises an error
- * that has it applied again then.  A draft goes on without the lock, and gets the error in its turn.
+ * Call this when a writeset that began before its turn needs a lock that it can take only in its
+ * turn.  Raises an error, after which the writeset is applied again in its turn.  A draft goes on
+ * without the lock, and gets the error in its turn.
  */
 extern void mgrepl_skipped_until_turn(mg_seqno seqno);
 

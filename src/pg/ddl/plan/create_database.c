@@ -114,7 +114,8 @@ mgrepl_database_begin_create(const PlannedStmt *statement)
 	CreatedbStmt *stmt = castNode(CreatedbStmt, copy->utilityStmt);
 
 	if (!(mgrepl_guc_lists_database(stmt->dbname) ||
-		  (strncmp(stmt->dbname, MG_ADDING_PREFIX, strlen(MG_ADDING_PREFIX)) == 0 && superuser())) ||
+		  (strncmp(stmt->dbname, MG_ADDING_PREFIX, strlen(MG_ADDING_PREFIX)) == 0 &&
+		   superuser())) ||
 		!mgrepl_database_may_create())
 		return NULL;
 	require_new_release();

@@ -249,7 +249,7 @@ mgrepl_database_vacate(Node *parsetree)
 	is_pending = is_pending || !IsA(parsetree, CreatedbStmt);
 }
 
-/* The replicated database that the statement moves to another tablespace, if the user may do that */
+/* The replicated database that the statement moves, if the user may do that */
 static Oid
 database_moved_by(Node *parsetree)
 {
