@@ -50,9 +50,10 @@ sub tool
 	return "exit $r->{exit}\n$r->{out}$r->{err}";
 }
 
+# The lock_timeout of 10 s is the tool's own, for its second look at rows that differ.
 sub settings_seen
 {
-	my %seen = map { $_ => 1 } map { slurp_file($c->node($_)->logfile) =~ /settings of ops: (.*)/g } $c->all;
+	my %seen = map { s/^0,10000,/0,/r => 1 } map { slurp_file($c->node($_)->logfile) =~ /settings of ops: (.*)/g } $c->all;
 	return join ' | ', sort keys %seen;
 }
 
