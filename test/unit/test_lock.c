@@ -23,6 +23,7 @@ typedef struct fixture
 	uint64_t	tag;
 	uint64_t	probes[MEMBERS];	/* unanswered */
 	mg_lock_op	answers[MEMBERS][SLOTS];
+	uint32_t	listed[MEMBERS];	/* for each member, the members that it waits for */
 } fixture;
 
 static void
@@ -34,6 +35,8 @@ note(void *arg, int member, const mg_lock_op *op)
 		f->probes[member] = op->tag;
 	else if (op->type == MG_LOCK_GRANT || op->type == MG_LOCK_DENY)
 		f->answers[member][op->slot] = *op;
+	else if (op->type == MG_LOCK_ENTRY && op->mode == 0)
+		f->listed[op->value - 1] |= 1u << ((uint32_t) op->key - 1);
 }
 
 static int
@@ -299,6 +302,46 @@ one_of_two_narrow_escalations_goes_on_with_rows(void **state)
 }
 
 static void
+list_waits(fixture *f)
+{
+	memset(f->listed, 0, sizeof(f->listed));
+	say(f, 0, (mg_lock_op) {.type = MG_LOCK_LIST,.slot = SLOTS - 1,.value = MG_LIST_WAITS});
+	for (int member = 0; member < MEMBERS; member++)
+		answer_probe(f, member);
+}
+
+static void
+the_waits_of_an_escalation_are_listed_by_strength(void **state)
+{
+	fixture    *f = *state;
+
+	for (int member = 0; member < MEMBERS; member++)
+		open_table(f, member);
+	ask_row(f, 1, 0, 1);
+	ask(f, 2, 0, MG_LOCK_ROW, 2, MG_LOCK_ROW_SHARE, 0);
+	escalate_in(f, 0, 1 << MG_LOCK_SHARE_ROW_EXCLUSIVE);
+	list_waits(f);
+	assert_memory_equal(f->listed, ((uint32_t[]) {1 << 1, 0, 0}), sizeof(f->listed));
+
+	release(f, 1, 0, 0);
+	ask(f, 2, 0, MG_LOCK_ROW, 3, MG_LOCK_EXCLUSIVE, MG_LOCK_NOWAIT);
+	list_waits(f);
+	assert_memory_equal(f->listed, ((uint32_t[]) {0, 0, 1 << 0}), sizeof(f->listed));
+}
+
+static void
+a_wait_in_a_queue_is_listed(void **state)
+{
+	fixture    *f = *state;
+
+	ask(f, 0, 0, MG_LOCK_ADVISORY, 1, MG_LOCK_SHARE, 0);
+	ask(f, 1, 0, MG_LOCK_ADVISORY, 1, MG_LOCK_EXCLUSIVE, 0);
+	ask(f, 2, 0, MG_LOCK_ADVISORY, 1, MG_LOCK_SHARE, 0);
+	list_waits(f);
+	assert_memory_equal(f->listed, ((uint32_t[]) {0, 1 << 0, 1 << 1}), sizeof(f->listed));
+}
+
+static void
 one_round_of_probes_serves_many_strong_locks(void **state)
 {
 	fixture    *f = *state;
@@ -507,6 +550,8 @@ main(void)
 		WITH_TABLE(an_escalation_conflicts_only_in_its_strength),
 		WITH_TABLE(a_row_passes_an_escalation_whose_owner_waits_for_it),
 		WITH_TABLE(one_of_two_narrow_escalations_goes_on_with_rows),
+		WITH_TABLE(the_waits_of_an_escalation_are_listed_by_strength),
+		WITH_TABLE(a_wait_in_a_queue_is_listed),
 		WITH_TABLE(one_round_of_probes_serves_many_strong_locks),
 		WITH_TABLE(a_strong_lock_waits_for_all_claims),
 		WITH_TABLE(a_barrier_waits_only_for_earlier_holders),

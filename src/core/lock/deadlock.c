@@ -59,12 +59,18 @@ first_ahead(const mg_lock *lock)
 	return NULL;
 }
 
+bool
+mg_lock_is_held_up_by(const mg_lock *lock, const mg_lock *other)
+{
+	return other->granted && conflicts(lock, other);
+}
+
 const mg_lock *
 mg_lock_blocker(const mg_lock *lock)
 {
 	MG_ASSERT(lock->object != NULL && !lock->granted);
 	for (const mg_lock *other = lock->object->first; other != NULL; other = other->next)
-		if (other->granted && conflicts(lock, other))
+		if (mg_lock_is_held_up_by(lock, other))
 			return other;
 	return first_ahead(lock);
 }

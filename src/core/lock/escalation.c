@@ -25,6 +25,12 @@ is_passed(mg_lock_table *t, const mg_lock *lock, const mg_lock *other)
 							   other->granted ? MG_WAITS_ESCALATED : MG_WAITS_ESCALATING);
 }
 
+bool
+mg_escalation_is_blocked_by(mg_lock_table *t, const mg_lock *lock, const mg_lock *other)
+{
+	return mg_escalation_conflicts(lock, other) && !is_passed(t, lock, other);
+}
+
 const mg_lock *
 mg_escalation_blocker(mg_lock_table *t, const mg_lock *lock, bool *is_refused)
 {
@@ -34,7 +40,7 @@ mg_escalation_blocker(mg_lock_table *t, const mg_lock *lock, bool *is_refused)
 	*is_refused = false;
 	for (const mg_lock *other = mg_escalation_queue(t, lock); other != NULL; other = other->next)
 	{
-		if (!mg_escalation_conflicts(lock, other) || is_passed(t, lock, other))
+		if (!mg_escalation_is_blocked_by(t, lock, other))
 			continue;
 		blocker = other;
 		if (mg_lock_is_escalation(&lock->op) &&

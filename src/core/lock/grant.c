@@ -130,7 +130,9 @@ answer_list(mg_lock_table *t, int to)
 
 	if (!are_all_probed(t, t->members[to].list_since))
 		return;
-	for (int pass = 0; pass < 2; pass++)
+	if (t->members[to].lists_waits)
+		n = mg_lock_list_waits(t, to);
+	for (int pass = 0; pass < 2 && !t->members[to].lists_waits; pass++)
 		for (const mg_lock_member *m = t->members; m < t->members + MG_LOCK_MEMBERS; m++)
 			for (uint32_t slot = 0; slot < m->n_lockers; slot++)
 				if (m->lockers[slot] != NULL)

@@ -68,6 +68,17 @@ typedef enum mg_lock_denial
 	MG_LOCK_YIELD				/* let the local sessions go first, then ask again */
 } mg_lock_denial;
 
+/*
+ * What a LIST asks for.  The ENTRY of a wait has no mode.  It names the waiter as a lock's ENTRY
+ * does, and its "key" has the blocker's "pid" in the high half and its member in the low half.
+ * A leader of release 1.6 always lists locks.
+ */
+typedef enum mg_lock_listing
+{
+	MG_LIST_LOCKS = 0,
+	MG_LIST_WAITS
+} mg_lock_listing;
+
 typedef enum mg_lock_op_type
 {
 	/* Toward the leader.  The core sets "value" in releases and in answers. */
@@ -85,7 +96,7 @@ typedef enum mg_lock_op_type
 								 * scope's hits */
 	MG_LOCK_SYNCED,				/* answers RESET with its "tag", after all claims */
 	MG_LOCK_PROBED,				/* answers PROBE with its "tag", after all earlier operations */
-	MG_LOCK_LIST,				/* asks for ENTRY operations */
+	MG_LOCK_LIST,				/* asks for ENTRY operations; "value" is an mg_lock_listing */
 
 	/* From the leader.  A "value" in GRANT or KEEP is a seqno that must be committed first. */
 	MG_LOCK_GRANT,				/* the request whose last tag is "tag"; "key" is 0, or the

@@ -383,6 +383,7 @@ mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op)
 		case MG_LOCK_LIST:
 			m->list_since = ++t->clock;
 			m->list_tag = op->tag;
+			m->lists_waits = op->value == MG_LIST_WAITS;
 			return true;
 		default:
 			return false;

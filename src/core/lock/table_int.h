@@ -91,6 +91,7 @@ typedef struct mg_lock_member
 	uint64_t	probed;			/* ... and in the last answer */
 	uint64_t	list_since;		/* the table's clock at its open LIST; 0: none */
 	uint64_t	list_tag;
+	bool		lists_waits;
 } mg_lock_member;
 
 /* Shared by the tables with one index */
@@ -238,6 +239,9 @@ extern void mg_hole_fill(mg_lock_table *t, mg_lock *lock);
 
 /* ---- deadlock.c ---- */
 
+/* Is "other", a lock on the same key, granted and in conflict with this one? */
+extern bool mg_lock_is_held_up_by(const mg_lock *lock, const mg_lock *other);
+
 /* A lock that keeps this one waiting, as a holder or ahead in the queue; or NULL */
 extern const mg_lock *mg_lock_blocker(const mg_lock *lock);
 
@@ -296,8 +300,17 @@ extern bool mg_escalation_excludes(const mg_lock_table *t, int member, uint64_t 
 
 /* ---- escalation.c ---- */
 
+/* Does "other" keep this lock waiting by such a conflict? */
+extern bool mg_escalation_is_blocked_by(mg_lock_table *t, const mg_lock *lock,
+										const mg_lock *other);
+
 /* As mg_lock_blocker(), for those conflicts.  Sets *is_refused if the lock must not wait. */
 extern const mg_lock *mg_escalation_blocker(mg_lock_table *t, const mg_lock *lock,
 											bool *is_refused);
+
+/* ---- waits.c ---- */
+
+/* Sends the entries of MG_LIST_WAITS to a member.  Returns their number, with the omitted ones. */
+extern uint64_t mg_lock_list_waits(mg_lock_table *t, int to);
 
 #endif							/* MG_CORE_LOCK_TABLE_INT_H */

@@ -1,5 +1,5 @@
 /*
- * pg/admin/lock_view.c - the rows of the view mgrepl.locks.
+ * pg/admin/lock_view.c - the rows of the view mgrepl.locks, and the waits for these locks.
  */
 #include "postgres.h"
 
@@ -128,6 +128,12 @@ put_lock(const ReturnSetInfo *result, const mg_lock_op *lock, const TableName *t
 	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 }
 
+static bool
+has_lock_service(void)
+{
+	return !RecoveryInProgress() && mgrepl_in_database() && mgrepl_clustered();
+}
+
 PG_FUNCTION_INFO_V1(mgrepl_lock_rows);
 
 Datum
@@ -140,9 +146,9 @@ mgrepl_lock_rows(PG_FUNCTION_ARGS)
 
 	mgrepl_require_loaded();
 	InitMaterializedSRF(fcinfo, 0);
-	if (RecoveryInProgress() || !mgrepl_in_database() || !mgrepl_clustered())
+	if (!has_lock_service())
 		return (Datum) 0;
-	locks = mgrepl_lock_list(&n, &omitted);
+	locks = mgrepl_lock_list(MG_LIST_LOCKS, &n, &omitted);
 	for (const mg_lock_op *lock = locks; lock < locks + n; lock++)
 	{
 		bool		has_table = !mg_lock_is_fenced(lock->kind) &&
@@ -156,5 +162,43 @@ mgrepl_lock_rows(PG_FUNCTION_ARGS)
 	if (omitted > 0)
 		ereport(NOTICE,
 				(errmsg("%llu further locks are not shown", (unsigned long long) omitted)));
+	return (Datum) 0;
+}
+
+static void
+put_wait(const ReturnSetInfo *result, const mg_lock_op *wait)
+{
+	const char *node = node_name((uint32) wait->value);
+	const char *blocker_node = node_name((uint32) wait->key);
+	Datum		values[4];
+	bool		nulls[4] = {0};
+
+	if (node == NULL || blocker_node == NULL)
+		return;
+	values[0] = CStringGetTextDatum(node);
+	values[1] = Int32GetDatum((int32) wait->pid);
+	values[2] = CStringGetTextDatum(blocker_node);
+	values[3] = Int32GetDatum((int32) (wait->key >> 32));
+	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+}
+
+PG_FUNCTION_INFO_V1(mgrepl_lock_blockers);
+
+/* lock_blockers() returns setof (node, pid, blocker_node, blocker_pid) */
+Datum
+mgrepl_lock_blockers(PG_FUNCTION_ARGS)
+{
+	const mg_lock_op *waits;
+	uint32		n;
+	uint64		omitted;
+
+	mgrepl_require_loaded();
+	InitMaterializedSRF(fcinfo, 0);
+	if (!has_lock_service())
+		return (Datum) 0;
+	waits = mgrepl_lock_list(MG_LIST_WAITS, &n, &omitted);
+	for (const mg_lock_op *wait = waits; wait < waits + n; wait++)
+		if (wait->mode == 0)	/* not a lock from a leader of release 1.6 */
+			put_wait((ReturnSetInfo *) fcinfo->resultinfo, wait);
 	return (Datum) 0;
 }

@@ -1,6 +1,15 @@
 
 -- Deadlocks over node groups --------------------------------------------------
 
+CREATE FUNCTION mgrepl.lock_blockers(
+    OUT node text, OUT pid integer, OUT blocker_node text, OUT blocker_pid integer)
+RETURNS SETOF record
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_lock_blockers';
+REVOKE ALL ON FUNCTION mgrepl.lock_blockers() FROM PUBLIC;
+COMMENT ON FUNCTION mgrepl.lock_blockers() IS
+'internal: which sessions wait for the cluster-wide locks of which';
+
 -- A process is named "PID NODE".  One that works for a query node has the name of its session
 -- there; any other gets the prefix.  Like pg_locks, this is public.
 CREATE FUNCTION mgrepl.lock_waits(prefix text)
@@ -16,26 +25,15 @@ AS $$
                      prefix || left(pid || ' ' || node, 51)) AS name,
             CASE WHEN usename = session_user THEN extract(epoch FROM query_start) END AS since
         FROM mgrepl.sessions WHERE datname = current_database()
-    ), l AS MATERIALIZED (
-        SELECT node, pid, granted, (locktype, relation::oid, key, key2)::text AS object, m.*
-        FROM mgrepl.locks JOIN (VALUES
-            ('AccessShareLock', '1', '8'), ('RowShareLock', '2', '78'),
-            ('RowExclusiveLock', '3', '5678'), ('ShareUpdateExclusiveLock', '4', '45678'),
-            ('ShareLock', '5', '34678'), ('ShareRowExclusiveLock', '6', '345678'),
-            ('ExclusiveLock', '7', '2345678'), ('AccessExclusiveLock', '8', '12345678'),
-            ('For Key Share', '1', '4'), ('For Share', '2', '34'),
-            ('For No Key Update', '3', '234'), ('For Update', '4', '1234')
-        ) m (mode, level, conflicts) USING (mode)
-        -- A large transaction makes this list expensive, and it matters only between nodes.
-        WHERE database = current_database() AND EXISTS (SELECT FROM s w JOIN s h ON w.node <> h.node
-            WHERE w.wait_event_type = 'Extension' AND w.is_busy AND h.is_busy)
     )
     SELECT w.name, h.name, w.since
     FROM (SELECT node, pid, node, unnest(blocking_pids) FROM s
           UNION
-          SELECT w.node, w.pid, h.node, h.pid FROM l w JOIN l h USING (object)
-          WHERE NOT w.granted AND h.granted AND w.node <> h.node
-              AND strpos(w.conflicts, h.level) > 0) e (node, pid, holder_node, holder_pid)
+          -- This asks the leader, which is needed only for waits between nodes.
+          SELECT * FROM mgrepl.lock_blockers()
+          WHERE EXISTS (SELECT FROM s w JOIN s h ON w.node <> h.node
+              WHERE w.wait_event_type = 'Extension' AND w.is_busy AND h.is_busy)
+         ) e (node, pid, holder_node, holder_pid)
     JOIN s w USING (node, pid)
     JOIN s h ON (h.node, h.pid) = (e.holder_node, e.holder_pid)
 $$;

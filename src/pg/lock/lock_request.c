@@ -672,7 +672,7 @@ mgrepl_lock_fence_on_message(ErrorData *edata)
 /* ---- the list ---- */
 
 static void
-ask_for_list(void)
+ask_for_list(mg_lock_listing listing)
 {
 	MgLockShared *shared = mgrepl_lock_shared;
 	uint64		tag = (uint64) mg_clock_monotonic_us();
@@ -683,11 +683,11 @@ ask_for_list(void)
 	shared->list_complete = false;
 	shared->list_n = 0;
 	SpinLockRelease(&shared->list_mutex);
-	send_op((mg_lock_op) {.type = MG_LOCK_LIST,.tag = tag});
+	send_op((mg_lock_op) {.type = MG_LOCK_LIST,.tag = tag,.value = listing});
 }
 
 mg_lock_op *
-mgrepl_lock_list(uint32 *n, uint64 *omitted)
+mgrepl_lock_list(mg_lock_listing listing, uint32 *n, uint64 *omitted)
 {
 	MgLockShared *shared = mgrepl_lock_shared;
 	mg_lock_op *list;
@@ -699,7 +699,7 @@ mgrepl_lock_list(uint32 *n, uint64 *omitted)
 	while (!is_complete)
 	{
 		if (is_lost)
-			ask_for_list();
+			ask_for_list(listing);
 		sleep_for(CHECK_MS, 0);
 		SpinLockAcquire(&shared->list_mutex);
 		is_lost = shared->list_tag == 0;

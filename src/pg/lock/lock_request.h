@@ -81,9 +81,9 @@ extern void mgrepl_lock_fence_check(void);
 extern void mgrepl_lock_fence_on_message(ErrorData *edata);
 
 /*
- * The locks of all nodes as MG_LOCK_ENTRY operations, in the current memory context.  *omitted
- * counts those beyond MG_LOCK_LIST_MAX.
+ * The locks or waits of all nodes as MG_LOCK_ENTRY operations, in the current memory context.
+ * *omitted counts those beyond MG_LOCK_LIST_MAX.
  */
-extern mg_lock_op *mgrepl_lock_list(uint32 *n, uint64 *omitted);
+extern mg_lock_op *mgrepl_lock_list(mg_lock_listing listing, uint32 *n, uint64 *omitted);
 
 #endif							/* MGREPL_LOCK_REQUEST_H */
