@@ -379,6 +379,8 @@ mg_lock_leader_receive(mg_node *node, mg_member_id from, mg_reader *r)
 	mg_lock_channel_open(&s->channel, r, node->now_us);
 	while (mg_lock_channel_next(&s->channel, r, &op))
 	{
+		if (s->channel.received % MG_LOCK_PREFETCH_OPS == 0)
+			mg_lock_table_prefetch(leader->table, *r);
 		r->bad = !mg_lock_table_take(leader->table, number_of(node, s), &op);
 		s->known = s->known || op.type == MG_LOCK_SYNCED;
 	}

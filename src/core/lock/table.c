@@ -7,6 +7,7 @@
 
 #define BUCKETS_MIN		1024
 #define BUCKETS_KEPT	16384
+#define SPLITS_AHEAD	8		/* so many buckets before their split, objects are prefetched */
 #define LOCKS_KEPT		256		/* room that an idle locker keeps */
 
 /* ---- strong table locks ---- */
@@ -69,12 +70,45 @@ insert_chain(mg_lock_table *t, mg_lock_object *chain)
 	}
 }
 
+static void
+prefetch_second(const mg_lock_object *first)
+{
+	if (first != NULL)
+		__builtin_prefetch(first->chain);
+}
+
+/* Each pass reads only what the one before has requested, so that the cache misses overlap. */
+void
+mg_lock_table_prefetch(const mg_lock_table *t, mg_reader ops)
+{
+	mg_lock_object **buckets[MG_LOCK_PREFETCH_OPS];
+	mg_lock_op	op;
+	int			n = 0;
+
+	if (t->n_objects < BUCKETS_KEPT)
+		return;
+	for (; n < MG_LOCK_PREFETCH_OPS && mg_lock_op_decode(&ops, &op); n++)
+	{
+		buckets[n] = mg_lock_bucket(t, op.kind, op.key);
+		__builtin_prefetch((const void *) buckets[n]);
+	}
+	for (int i = 0; i < n; i++)
+		__builtin_prefetch(*buckets[i]);
+	for (int i = 0; i < n; i++)
+		prefetch_second(*buckets[i]);
+}
+
 /* Adds one bucket.  To move a large batch's objects all at once would stall the leader. */
 static void
 split_bucket(mg_lock_table *t)
 {
 	mg_lock_object *chain = t->buckets[t->n_split];
 
+	if (t->n_split + SPLITS_AHEAD < t->n_buckets)
+	{
+		__builtin_prefetch(t->buckets[t->n_split + SPLITS_AHEAD]);
+		prefetch_second(t->buckets[t->n_split + SPLITS_AHEAD / 2]);
+	}
 	if (t->n_split == 0)
 		t->buckets = (mg_lock_object **) mg_realloc((void *) t->buckets,
 													2 * t->n_buckets * sizeof(mg_lock_object *));

@@ -26,6 +26,7 @@
 #define MG_KEPT_SCOPES_MAX	32768	/* for each member ... */
 #define MG_KEPT_NEW_ROWS_MAX 8192	/* ... besides the rows that it has inserted */
 #define MG_MOVED_LOCKS_MAX	4096	/* more claims would delay a new leader noticeably */
+#define MG_LOCK_PREFETCH_OPS 32
 
 typedef struct mg_lock_table mg_lock_table;
 
@@ -59,6 +60,12 @@ extern bool mg_lock_table_can_move(const mg_lock_table *t, mg_seqno applied);
 
 /* Denies all waiting requests for fenced locks that have MG_LOCK_NOWAIT. */
 extern void mg_lock_table_deny_fenced(mg_lock_table *t);
+
+/*
+ * A hint that these encoded operations are taken next; it covers MG_LOCK_PREFETCH_OPS of them.  In
+ * a large table, cache misses are most of the time that a new leader needs for a batch's claims.
+ */
+extern void mg_lock_table_prefetch(const mg_lock_table *t, mg_reader ops);
 
 /* Returns false if the operation is not one that a member may send. */
 extern bool mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op);

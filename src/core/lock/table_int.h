@@ -145,13 +145,19 @@ mg_table_state_of(mg_lock_table *t, uint64_t table)
 }
 
 static inline mg_lock_object **
-mg_lock_object_link(const mg_lock_table *t, uint8_t kind, uint64_t key)
+mg_lock_bucket(const mg_lock_table *t, uint8_t kind, uint64_t key)
 {
 	uint64_t	hash = mg_lock_hash(t, kind, key);
 	size_t		bucket = hash & (t->n_buckets - 1);
-	mg_lock_object **link;
 
-	link = &t->buckets[bucket < t->n_split ? hash & (2 * t->n_buckets - 1) : bucket];
+	return &t->buckets[bucket < t->n_split ? hash & (2 * t->n_buckets - 1) : bucket];
+}
+
+static inline mg_lock_object **
+mg_lock_object_link(const mg_lock_table *t, uint8_t kind, uint64_t key)
+{
+	mg_lock_object **link = mg_lock_bucket(t, kind, key);
+
 	while (*link != NULL && ((*link)->key != key || (*link)->kind != kind))
 		link = &(*link)->chain;
 	return link;
