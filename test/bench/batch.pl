@@ -117,14 +117,15 @@ sub failover_pause
 
 	run_sampled($c, $batch, "BEGIN; UPDATE big SET v = v + 1 WHERE id <= $rows");
 	die "the leader has changed during the batch\n" if $c->leader($origin) != $leader;
-	my $began = time;
-	$c->kill_node($leader);
+	my $began     = time;
+	my $await_end = $c->begin_kill($leader);
 	1 until $writer->run('BEGIN; UPDATE small SET n = n + 1; COMMIT')->{ok}
 	  || time > $began + $patience_s;
 	my $seconds = time - $began;
 	my $peak = max(map { private_mb($_) } map { $c->processes($_) } grep { $_ != $leader } $c->all);
 
 	$_->quit for $batch, $writer;
+	$await_end->();
 	$restart->($leader);
 	MgRelease::wait_for_all($c);
 	$c->wait_linked;
@@ -152,7 +153,7 @@ for my $rows ($part{batch_time} ? @sizes : ())
 		seconds => $now->{seconds}, seconds_1_6 => $before->{seconds});
 	report('batch_memory', $now->{mb}, 256, unit => 'MB', rows => $rows, mb_1_6 => $before->{mb});
 }
-my $usual = failover_pause($old, 0, sub { $release->start($old, @_) });
+my $usual = $part{batch_failover} && failover_pause($old, 0, sub { $release->start($old, @_) });
 $old->node($_)->stop('immediate') for $old->all;
 for my $rows ($part{batch_failover} ? @sizes : ())
 {

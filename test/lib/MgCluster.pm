@@ -501,13 +501,23 @@ sub kill_node
 {
 	my ($self, @nodes) = @_;
 
+	return $self->begin_kill(@nodes)->();
+}
+
+# The same, but returns a function that waits for the processes.  Some machines take seconds to reap them.
+sub begin_kill
+{
+	my ($self, @nodes) = @_;
+
 	# A postmaster that stands still has no more children.
 	kill 'STOP', map { ($self->processes($_))[0] } @nodes;
 	my @pids = map { $self->processes($_) } @nodes;
 	kill 'KILL', @pids;
 	$self->node($_)->kill9 for @nodes;
-	wait_for("the processes of node @nodes to end", sub { !grep { kill 0, $_ } @pids });
-	return;
+	return sub {
+		wait_for("the processes of node @nodes to end", sub { !grep { kill 0, $_ } @pids });
+		return;
+	};
 }
 
 sub provider_pid
