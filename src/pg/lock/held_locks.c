@@ -41,6 +41,8 @@ typedef struct HeldKey
 	LockName	name;
 	uint16		modes;			/* one bit for each mg_lock_mode; can be 0 */
 	bool		unguarded;		/* of a table: its further rows are not locked */
+	bool		is_refused;		/* of an escalation: even when the budget was exhausted */
+	bool		has_timed_out;	/* of an escalation: a wait for it has lasted lock_timeout */
 	uint32		count;			/* of a session lock: its depth; of an escalation: the rows that
 								 * have needed a lock beyond the budget */
 	uint32		position;		/* of its last lock on the stack, once that is granted */
@@ -342,18 +344,34 @@ may_escalate(const mg_lock_op *lock)
 }
 
 /*
- * Locks all rows of the batch's table in one strength.  The batch must be empty.  One server would
- * not wait here, so this does not wait if lock_timeout could end the wait.
+ * Should the request for an escalation wait?  One server would not wait here, so a statement that
+ * limits its waits prefers row locks for as long as it gets them.  It then waits for lock_timeout
+ * at most once, and not after DDL, which blocks other nodes meanwhile.
  */
 static bool
-escalate(Batch *batch, HeldKey *escalation, bool may_wait)
+awaits_escalation(const HeldKey *escalation, const mg_lock_op *lock, MgLockBudget budget)
 {
+	if (LockTimeout == 0 && (lock->flags & MG_LOCK_NOWAIT) == 0)
+		return budget >= MG_BUDGET_EXCEEDED;
+	return budget == MG_BUDGET_EXHAUSTED && !escalation->has_timed_out &&
+		!mgrepl_reservation_exists();
+}
+
+/* Locks all rows of the batch's table in one strength.  The batch must be empty. */
+static bool
+escalate(Batch *batch, HeldKey *escalation, bool wait)
+{
+	MgLockResult result;
+
 	MG_ASSERT(batch->n == 0);
-	add_to_batch(batch, escalation, MG_LOCK_EXCLUSIVE, may_wait && LockTimeout == 0);
+	add_to_batch(batch, escalation, MG_LOCK_EXCLUSIVE, wait);
 	batch->locks[0].kind = MG_LOCK_TABLE;
 	batch->locks[0].flags |= MG_LOCK_SOFT;
 	batch->locks[0].prefix = mgrepl_upgrade_is_complete() ? escalation->name.mode : 0;
-	if (request_batch(batch) != MG_LOCK_RESULT_GRANTED)
+	result = request_batch(batch);
+	if (result == MG_LOCK_RESULT_TIMED_OUT)
+		escalation->has_timed_out = true;
+	if (result != MG_LOCK_RESULT_GRANTED)
 		return false;
 
 	/* After a rollback to a savepoint, the next attempt should not be delayed. */
@@ -365,6 +383,9 @@ escalate(Batch *batch, HeldKey *escalation, bool may_wait)
 /*
  * Adds the row to the batch, unless the budget calls for an escalation and that is granted.  The
  * earlier rows are requested before the escalation; returns false if one of them is busy.
+ *
+ * A row without a lock can fail the transaction, so that is the last resort: the budget is
+ * exhausted, and an escalation has been refused since then or is impossible.
  */
 static bool
 add_row_or_escalate(Batch *batch, const mg_row_key *row, const mg_lock_op *lock)
@@ -384,11 +405,11 @@ add_row_or_escalate(Batch *batch, const mg_row_key *row, const mg_lock_op *lock)
 	{
 		if (!request_rows(batch))
 			return false;
-		if (escalate(batch, escalation,
-					 budget >= MG_BUDGET_EXCEEDED && (lock->flags & MG_LOCK_NOWAIT) == 0))
+		if (escalate(batch, escalation, awaits_escalation(escalation, lock, budget)))
 			return true;
+		escalation->is_refused = budget == MG_BUDGET_EXHAUSTED;
 	}
-	if (budget == MG_BUDGET_EXHAUSTED)
+	if (budget == MG_BUDGET_EXHAUSTED && (escalation->is_refused || !may_escalate(lock)))
 		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_EXCESS_ROWS, 1);
 	else
 		add_row(batch, row, lock);

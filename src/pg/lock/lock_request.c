@@ -354,17 +354,22 @@ typedef struct Request
 	mg_lock_op *locks;
 	int			n;
 	int64		since_us;		/* for lock_timeout; 0 if the request waits for nobody */
-	int64		busy_us;		/* a deadline after which the result is "busy" */
+	int64		busy_us;		/* a deadline after which the request gives up */
 	uint32		restarts;
 	uint64		after;
 	uint64		generation;
 	MgLockResult result;
 } Request;
 
-/* The "try" functions must return even if no leader answers, or this node lags. */
+/*
+ * The "try" functions must return even if no leader answers, or this node lags.  An escalation
+ * waits for rows that the statement may not need, so lock_timeout only ends the attempt.
+ */
 static int64
 busy_deadline(const mg_lock_op *lock)
 {
+	if (mg_lock_is_escalation(lock) && (lock->flags & MG_LOCK_NOWAIT) == 0)
+		return mgrepl_deadline(LockTimeout);
 	return mg_lock_is_fenced(lock->kind) && (lock->flags & MG_LOCK_NOWAIT) != 0 ?
 		mgrepl_deadline(Max(mgrepl_suspect_timeout_ms, TRY_MIN_MS)) : MG_NO_DEADLINE;
 }
@@ -374,7 +379,8 @@ gives_up(Request *request)
 {
 	if (!mgrepl_deadline_passed(request->busy_us))
 		return false;
-	request->result = MG_LOCK_RESULT_BUSY;
+	request->result = mg_lock_is_escalation(request->locks) ?
+		MG_LOCK_RESULT_TIMED_OUT : MG_LOCK_RESULT_BUSY;
 	return true;
 }
 
@@ -414,7 +420,7 @@ start_timeout(Request *request)
 	{
 		const mg_lock_op *lock = &request->locks[i];
 
-		if ((lock->flags & MG_LOCK_NOWAIT) == 0 ||
+		if (((lock->flags & MG_LOCK_NOWAIT) == 0 && !mg_lock_is_escalation(lock)) ||
 			(lock->kind == MG_LOCK_ROW && mgrepl_lock_meets_escalation(lock->table)))
 			request->since_us = mg_clock_monotonic_us();
 	}

@@ -26,6 +26,7 @@ typedef enum MgLockResult
 	MG_LOCK_RESULT_GRANTED = 0,
 	MG_LOCK_RESULT_BUSY,		/* with MG_LOCK_NOWAIT, MG_LOCK_IF_FREE or a provisional lock */
 	MG_LOCK_RESULT_DEADLOCK,
+	MG_LOCK_RESULT_TIMED_OUT,	/* of an escalation, for which lock_timeout is no error */
 	MG_LOCK_RESULT_FULL			/* this node has too many locks */
 } MgLockResult;
 

@@ -20,8 +20,9 @@ typedef enum MgLockBudget
 {
 	MG_BUDGET_AVAILABLE = 0,
 	MG_BUDGET_REACHED,			/* escalate if that needs no wait */
-	MG_BUDGET_EXCEEDED,			/* wait for an escalation */
-	MG_BUDGET_EXHAUSTED			/* if that is refused, leave the row to certification */
+	MG_BUDGET_EXCEEDED,			/* wait for an escalation, unless waits are limited */
+	MG_BUDGET_EXHAUSTED			/* wait in any case; if that fails, leave the row to
+								 * certification */
 } MgLockBudget;
 
 /* This process now holds "n_locks".  Neither waits nor fails. */

@@ -5,7 +5,7 @@ use strict;
 use warnings;
 
 use MgCluster;
-use MgLocks qw(must outcome requests start_waiting wait_released);
+use MgLocks qw(must outcome requests wait_released);
 use Test::More;
 
 my $rows = 70_000;
@@ -25,6 +25,20 @@ my ($watcher, $batch, $neighbor, $other) = map { $c->session($_) } 2, 2, 2, 3;
 
 sub escalations { return $c->status(2, 'shortcut_escalation'); }
 
+# Starts SQL.  Returns true when it waits for another transaction, or false if it ends first.
+# mgrepl.locks would also show a request in transit, such as an attempt to escalate without a wait.
+sub start_waiting
+{
+	my ($session, $sql) = @_;
+	my $query = 'SELECT count(*) FROM mgrepl.lock_blockers() WHERE pid = ' . $session->pid;
+	my $waits = 0;
+
+	$session->start($sql);
+	MgCluster::wait_for("$sql to wait or end",
+		sub { $session->finished || ($waits = must($watcher, $query)) });
+	return $waits;
+}
+
 sub roll_back
 {
 	my (@sessions) = @_;
@@ -42,7 +56,7 @@ roll_back($other);
 must($batch, 'BEGIN; DELETE FROM big WHERE id <= 12000');
 is(must($other, 'UPDATE big SET v = 1 WHERE id = 12001 RETURNING v'), 1,
 	'a batch does not block another row');
-ok(start_waiting($watcher, $other, 'UPDATE big SET v = 1 WHERE id = 12000'), '... but its own');
+ok(start_waiting($other, 'UPDATE big SET v = 1 WHERE id = 12000'), '... but its own');
 
 # The budget is that of the node.
 must($neighbor, q{SET mgrepl.lock_memory = '3MB'});
@@ -80,7 +94,7 @@ for (@strengths)
 		must($other, 'BEGIN');
 		if (substr($conflicts, $i, 1) eq 'x')
 		{
-			my $waits = start_waiting($watcher, $other, $probe);
+			my $waits = start_waiting($other, $probe);
 			must($batch, 'ROLLBACK');
 			ok($other->finish->{ok} && $waits, "an escalated $name makes $probe_name wait");
 		}
@@ -97,29 +111,29 @@ for (@strengths)
 MgCluster::wait_for('node 3 to keep the row',
 	sub { requests($other, 'UPDATE t SET v = v WHERE id = 10') == 0 });
 must($batch, 'BEGIN; UPDATE t SET v = v + 1 WHERE id <= 10');
-ok(start_waiting($watcher, $other, 'BEGIN; UPDATE t SET v = v + 1 WHERE id = 10 RETURNING v'),
+ok(start_waiting($other, 'BEGIN; UPDATE t SET v = v + 1 WHERE id = 10 RETURNING v'),
 	'an escalation stops the node that keeps the row');
 must($batch, 'COMMIT');
 is(outcome($other->finish) . outcome($other->run('COMMIT')), 2, '... which loses no update');
 
 must($batch, 'BEGIN; UPDATE t SET v = v + 1 WHERE id <= 10');
 my $single = $c->session(1);
-ok(start_waiting($watcher, $single, 'UPDATE t SET v = v + 1 WHERE id = 9 RETURNING v'),
+ok(start_waiting($single, 'UPDATE t SET v = v + 1 WHERE id = 9 RETURNING v'),
 	'a single statement waits for it, too');
-ok(start_waiting($watcher, $other, 'SELECT id FROM t WHERE id = 20 FOR UPDATE SKIP LOCKED'),
+ok(start_waiting($other, 'SELECT id FROM t WHERE id = 20 FOR UPDATE SKIP LOCKED'),
 	'... and so does SKIP LOCKED');
 is(outcome($batch->run('COMMIT')), '', 'the batch commits');
 is(outcome($single->finish) . ' ' . outcome($other->finish), '3 20', '... and so do the others');
 
 must($batch, 'BEGIN; INSERT INTO child SELECT id, id FROM t ORDER BY id');
-ok(start_waiting($watcher, $other, 'BEGIN; SELECT FROM t WHERE id = 20 FOR UPDATE'),
+ok(start_waiting($other, 'BEGIN; SELECT FROM t WHERE id = 20 FOR UPDATE'),
 	'a load protects the rows that it references');
 is(outcome($batch->run('COMMIT')) . outcome($other->finish), '', '... and commits');
 roll_back($other);
 
 # The insertion requests its own value and the referenced row together.
-must($other, q{BEGIN; SET LOCAL lock_timeout = '1s'; SET LOCAL statement_timeout = '1min'});
-must($other, 'INSERT INTO child VALUES (100, NULL)');
+must($other, 'BEGIN; INSERT INTO child VALUES (100, NULL)');
+must($other, q{SET LOCAL lock_timeout = '100ms'; SET LOCAL statement_timeout = '1min'});
 must($batch, 'BEGIN; SELECT FROM t WHERE id <= 10 FOR UPDATE');
 is(outcome($other->run('INSERT INTO child VALUES (101, 20)')), '55P03',
 	'lock_timeout ends the wait for an escalation in a referenced table');
@@ -138,18 +152,40 @@ is(must($other, 'SELECT v FROM t WHERE id = 10'), 8, '... and changes nothing');
 
 # ---- beside a holder of another row ----
 must($other, "BEGIN; UPDATE big SET v = 5 WHERE id = $rows");
-ok(start_waiting($watcher, $batch, "BEGIN; UPDATE big SET v = 0 WHERE id < $rows"),
+ok(start_waiting($batch, "BEGIN; UPDATE big SET v = 0 WHERE id < $rows"),
 	'far beyond the budget, a batch waits for its escalation');
 is(outcome($other->run("UPDATE big SET v = 5 WHERE id = $rows - 1; COMMIT")), '',
 	'... but the holder can finish');
 is(outcome($batch->finish), '', '... and the batch continues');
 roll_back($batch);
 
+sub excess_rows { return $c->status(2, 'shortcut_excess_rows'); }
+
 must($other, "BEGIN; UPDATE big SET v = 6 WHERE id = $rows");
-must($batch, "BEGIN; SET LOCAL lock_timeout = '1h'; UPDATE big SET v = 0 WHERE id < $rows");
-cmp_ok($c->status(2, 'shortcut_excess_rows'), '>', 0,
-	'a batch that must not wait leaves its last rows to certification');
-roll_back($batch, $other);
+must($batch, q{BEGIN; SET LOCAL lock_timeout = '1h'});
+ok(start_waiting($batch, "UPDATE big SET v = 0 WHERE id < $rows"),
+	'at twice the budget, a batch with lock_timeout waits too');
+must($other, 'ROLLBACK');
+is(outcome($batch->finish) . excess_rows(), 0, '... and has then locked all its rows');
+
+# That batch keeps the node's budget exhausted, with a margin for the steps in which it reports.
+must($batch, q{SET LOCAL mgrepl.lock_memory = '256MB'});
+must($batch, "INSERT INTO big SELECT $rows + generate_series(1, 2000), 0");
+must($neighbor, q{SET mgrepl.lock_memory = '512B'});
+must($other,    'BEGIN; UPDATE t SET v = 6 WHERE id = 20');
+ok(start_waiting($neighbor, 'BEGIN; SELECT FROM t WHERE id <= 10 FOR UPDATE SKIP LOCKED'),
+	'so does one with SKIP LOCKED');
+must($other, 'ROLLBACK');
+is(outcome($neighbor->finish) . excess_rows(), 0, '... with the same result');
+must($neighbor, 'ROLLBACK');
+
+# The first rows are locked before lock_timeout is set, because it also limits their round trips.
+must($other,    'BEGIN; UPDATE t SET v = 6 WHERE id = 20');
+must($neighbor, q{BEGIN; UPDATE t SET v = 0 WHERE id <= 2; SET LOCAL lock_timeout = '100ms'});
+is(outcome($neighbor->run('UPDATE t SET v = 0 WHERE id <= 10')), '',
+	'lock_timeout ends that wait without an error');
+cmp_ok(excess_rows(), '>', 0, '... and leaves the further rows to certification');
+roll_back($batch, $neighbor, $other);
 
 # ---- a new leader ----
 must($batch, 'RESET mgrepl.lock_memory');
@@ -159,9 +195,9 @@ is($c->leader(2), 1, 'node 1 leads');
 $single->quit;
 $c->node(1)->stop;
 $single = $c->session(3);
-ok(start_waiting($watcher, $other, 'UPDATE big SET v = v + 1 WHERE id = 40000 RETURNING v'),
+ok(start_waiting($other, 'UPDATE big SET v = v + 1 WHERE id = 40000 RETURNING v'),
 	'the next leader knows the last row of a batch');
-ok(start_waiting($watcher, $single, 'UPDATE t SET v = v + 1 WHERE id = 1 RETURNING v'),
+ok(start_waiting($single, 'UPDATE t SET v = v + 1 WHERE id = 1 RETURNING v'),
 	'... and an escalation');
 must($_, 'COMMIT') for $batch, $neighbor;
 is(outcome($other->finish) . outcome($single->finish), '21', '... and no update is lost');
