@@ -41,7 +41,8 @@ typedef struct HeldKey
 	LockName	name;
 	uint16		modes;			/* one bit for each mg_lock_mode; can be 0 */
 	bool		unguarded;		/* of a table: its further rows are not locked */
-	bool		is_refused;		/* of an escalation: even when the budget was exhausted */
+	bool		is_refused;		/* of an escalation: its last request failed, and the budget was
+								 * exhausted then */
 	bool		has_timed_out;	/* of an escalation: a wait for it has lasted lock_timeout */
 	uint32		count;			/* of a session lock: its depth; of an escalation: the rows that
 								 * have needed a lock beyond the budget */
@@ -345,8 +346,9 @@ may_escalate(const mg_lock_op *lock)
 
 /*
  * Should the request for an escalation wait?  One server would not wait here, so a statement that
- * limits its waits prefers row locks for as long as it gets them.  It then waits for lock_timeout
- * at most once, and not after DDL, which blocks other nodes meanwhile.
+ * limits its waits prefers row locks for as long as it gets them.  After that it waits, unless an
+ * earlier wait for this escalation has timed out, or the transaction has executed DDL, which would
+ * block other nodes meanwhile.
  */
 static bool
 awaits_escalation(const HeldKey *escalation, const mg_lock_op *lock, MgLockBudget budget)

@@ -25,7 +25,7 @@ extern bool mgrepl_held_locks_apply(void);
 /*
  * Locks the table in "mode", then these rows with the strengths in their keys.  Unless "wait", it
  * returns false if another node holds one of the rows.  It always waits for the table, and
- * for an escalation of another node.
+ * for an escalation of another node.  At twice the budget, it can also wait for its own escalation.
  */
 extern bool mgrepl_hold_rows(uint64 table, mg_lock_mode mode, const mg_row_key *rows, int n,
 							 bool wait);
