@@ -41,7 +41,9 @@
 #   make test-systemd test-rpm test-pgxn test-helm test-image test-kubernetes   the other packages; see test/packaging/README.md
 #   make test-bare                   make demo in a minimal Debian 13, or DEBIAN=12; with TARGETS="demo test", the tests too
 #   make test-arm64                  cross-compiles for ARM64; the unit tests and three nodes under QEMU
-#   make bench                       the loads of the performance page
+#   make bench                       three availability zones, beside Galera and quorum standbys
+#   make bench-release               the same loads against release 1.6, also on loopback
+#   make bench-loopback              the CPU cost of small transactions, and the other loads of the performance page
 #   make bench BENCH_FILTER=large    one transaction of 1,000,000 rows beside small ones
 #   make bench BENCH_FILTER=compare  against Galera and synchronous standbys, with sysbench
 #   make bench-group                 ordering alone; how long a fault is felt
@@ -212,6 +214,16 @@ test-bare:
 	@bash test/bare
 
 bench:
+	@bash test/bench/run
+
+.PHONY: bench-release bench-loopback
+bench-release: export BENCH_RELEASE ?= 1.6
+bench-release: export BENCH_FILTER ?= ^loopback|^zones .* one-node
+bench-release:
+	@BENCH_SYSTEMS='mgrepl-baseline mgrepl' BENCH_ALTERNATE=1 bash test/bench/run
+
+bench-loopback: export BENCH_FILTER ?= ^compare .* (8|9|63)$$|^distance|^slot|^sequences|^groups|^(standbys|mgrepl-one) large-(insert|update)
+bench-loopback:
 	@bash test/bench/run
 
 bench-group:

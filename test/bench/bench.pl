@@ -30,7 +30,7 @@
 # (profile.pl).  Large transactions and idle systems: large.pl.  Transparent against
 # optimistic mode: modes.pl.  Several databases: databases.pl.  Galera, distance and more
 # nodes: compare.pl.  Many tables: tables.pl.  A cluster slot: slot.pl.  Node groups: groups.pl.
-# Sequences: sequences.pl.
+# Sequences: sequences.pl.  The main benchmark, in three zones: zones.pl.
 
 use strict;
 use warnings;
@@ -40,7 +40,8 @@ use List::Util qw(shuffle sum0);
 use POSIX qw(WNOHANG);
 use Time::HiRes qw(time);
 
-require "$FindBin::RealBin/$_.pl" for qw(compare costs databases delay galera groups large modes profile sequences slot sysbench tables);
+require "$FindBin::RealBin/$_.pl" for qw(compare costs databases delay galera groups large modes profile sequences slot sysbench tables
+  zone zone_systems zones);
 
 my $work    = $ENV{BENCH_WORK} or die "called by test/bench/run\n";
 my $bin     = $ENV{MG_BIN};
@@ -53,7 +54,7 @@ my @user    = $> == 0 ? (getpwnam $ENV{BENCH_USER})[ 2, 3 ] : ();
 my $filter  = qr/$ENV{BENCH_FILTER}/;
 my @scripts = ('one-row-update', 'simple-update', 'tpcb-like');
 my $hz      = 100;               # USER_HZ: a constant of Linux's user interface
-my $next_port = 16480;
+my $next_port = $ENV{BENCH_PORT} || 16480;
 my $turn    = 0.25;              # seconds
 my %running;                     # pgbench's processes; stopped ones would stay for ever
 my @spawned;                     # those that waitpid does not know have ended already
@@ -134,7 +135,7 @@ sub append
 sub new_server
 {
 	my ($name, %p) = @_;
-	my $s = { name => $name, dir => "$work/$name", port => free_port(), bin => $p{bin} // $bin };
+	my $s = { name => $name, dir => "$work/$name", port => $p{port} // free_port(), bin => $p{bin} // $bin };
 	if ($p{from})
 	{
 		run("$bin/pg_basebackup", '-h', $work, '-p', $p{from}{port}, '-U', 'postgres', '-D', $s->{dir}, '-c', 'fast', '--no-sync',
@@ -154,6 +155,12 @@ sub start
 {
 	my ($s) = @_;
 	run("$s->{bin}/pg_ctl", '-D', $s->{dir}, '-l', "$s->{dir}.log", '-w', '-t', 60, 'start');
+	return read_pid($s);
+}
+
+sub read_pid
+{
+	my ($s) = @_;
 	open my $f, '<', "$s->{dir}/postmaster.pid" or die $!;
 	chomp($s->{pid} = <$f>);
 	return;
@@ -489,20 +496,25 @@ sub make_plain
 	return $s;
 }
 
+# With a "network" of delay.pl, the standbys connect through it.  "load" replaces pgbench's tables,
+# and "commit" is the value of synchronous_commit.
 sub make_standbys
 {
-	my (%p) = @_;
-	my $primary = new_server('primary');
-	fill($primary, $p{scale});
+	my (%p) = (commit => 'remote_apply', @_);
+	my ($host, $port) = $p{network} ? ($p{network}{host}, $p{network}{ports}[0]) : $work;
+	my $primary = new_server('primary', port => $port, conf => $p{conf});
+	$p{load} ? $p{load}->($primary) : fill($primary, $p{scale});
+	append("$primary->{dir}/pg_hba.conf", "host all,replication postgres $host/32 trust\n") if $p{network};
+	query($primary, 'SELECT pg_reload_conf()');
 	my @standbys = map { new_server($_, from => $primary, standby => 1) } 's1', 's2';
 	for my $s (@standbys)
 	{
-		append("$s->{dir}/postgresql.auto.conf", "primary_conninfo = 'host=$work port=$primary->{port} user=postgres application_name=$s->{name}'\n");
+		append("$s->{dir}/postgresql.auto.conf", "primary_conninfo = 'host=$host port=$primary->{port} user=postgres application_name=$s->{name}'\n");
 		run("$bin/pg_ctl", '-D', $s->{dir}, '-l', "$s->{dir}.log", '-w', '-m', 'fast', 'stop');
 		start($s);
 	}
 	wait_for($primary, "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'", 2);
-	append("$primary->{dir}/postgresql.conf", "synchronous_standby_names = 'ANY 1 (s1, s2)'\nsynchronous_commit = remote_apply\n");
+	append("$primary->{dir}/postgresql.conf", "synchronous_standby_names = 'ANY 1 (s1, s2)'\nsynchronous_commit = $p{commit}\n");
 	query($primary, 'SELECT pg_reload_conf()');
 	wait_for($primary, "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'", 2);
 	return ($primary, @standbys);
@@ -556,6 +568,7 @@ my @systems = grep { large_wanted($_->{name}) || pgbench_wanted($_->{name}) } (
 	{ name => 'mgrepl-optimistic', make => \&make_cluster, settings => 'mgrepl.mode = optimistic' },
 	$ENV{BENCH_BASELINE} ? { name => 'mgrepl-baseline', make => \&make_baseline, settings => '' } : ());
 
+measure_zones();
 $scale = 1 if !grep { pgbench_wanted($_->{name}) } @systems;    # the other loads have their own tables
 for my $system (@systems)
 {

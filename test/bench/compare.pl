@@ -2,8 +2,8 @@
 #
 # bench.pl calls it.  BENCH_FILTER is matched against
 #
-#	compare WORKLOAD PLACE CLIENTS   throughput; PLACE is all-nodes, five-nodes, one-node (the
-#	                                 leader), one-follower or new-connections (on all nodes)
+#	compare WORKLOAD PLACE CLIENTS   throughput; PLACE is all-nodes, five-nodes, one-follower
+#	                                 or new-connections (on all nodes)
 #	distance WORKLOAD MS             latency of three sites, with a round trip of MS between them
 #	nodes                            clusters of 3, 5 and 9 nodes
 #
@@ -45,8 +45,7 @@ my %both_modes = (%all_nodes, systems => [qw(galera mgrepl mgrepl-optimistic)]);
 my %headline   = (%both_modes, rounds => 5);
 my %variants   = (%all_nodes, systems => [qw(galera galera-sync mgrepl mgrepl-plain mgrepl-optimistic)]);
 my %five_nodes = (%all_nodes, place => 'five-nodes');
-my %one_node   = (%all_nodes, place => 'one-node', systems => [qw(standbys mgrepl)]);
-my %follower   = (%one_node, place => 'one-follower', clients => 8, rounds => 5);
+my %follower   = (%all_nodes, place => 'one-follower', systems => [qw(standbys mgrepl)], clients => 8, rounds => 5);
 
 # Each round is one turn of clients that have only connected and prepared their statements.
 my %new_connections = (%all_nodes, place => 'new-connections', turn_s => $all_nodes{round_s}, warm_up_s => 0);
@@ -67,7 +66,6 @@ my @loads   = (
 	(map { +{ %all_nodes,       script => $_ } } qw(tpcc-random oltp_write_only)),
 	{ %both_modes, script => 'oltp_update_index' },
 	{ %variants,   script => 'oltp_read_write' },
-	(map { +{ %one_node, script => 'oltp_update_index-uniform', clients => $_ } } 1, 8, 32),
 	{ %follower, script => 'oltp_update_index-uniform' });
 my @wide_loads = map { +{ %five_nodes, script => $_ } } @oltp;
 my @distant_loads;
@@ -132,7 +130,7 @@ sub servers_with_clients
 	return @servers    if $load->{place} !~ /^one-/;
 	return $servers[0] if !is_mgrepl($run);
 	my $leader = find_leader(@servers) or die "$run->{name} has no leader\n";
-	return $load->{place} eq 'one-node' ? $leader : first { $_ != $leader } @servers;
+	return first { $_ != $leader } @servers;
 }
 
 # Runs the clients of a follower until it leads.  Returns the seconds, or nothing if it does not.

@@ -1,8 +1,8 @@
-# test/bench/galera.pl - a MariaDB Galera cluster on loopback, for compare.pl.
+# test/bench/galera.pl - a MariaDB Galera cluster on loopback, for compare.pl and zone_systems.pl.
 #
-# Each node flushes its redo log at commit, and has as much buffer memory and as many appliers as a
-# node of mgrepl.  Its defaults favor it: no encryption, and reads that do not wait for other
-# nodes' commits.
+# Each node flushes its redo log at commit, and has as much buffer memory as a node of mgrepl, and
+# one applier for each core.  Its defaults favor it: no encryption, and reads that do not wait for
+# other nodes' commits.
 
 use strict;
 use warnings;
@@ -40,8 +40,10 @@ sub galera_start
 	  "gmcast.segment=$node->{segment}", 'ist.recv_addr=127.0.0.1:' . free_port();
 	my $end = time() + $start_s;
 
+	# Linux shares busy cores between sessions, and PostgreSQL's processes have their own.
 	$node->{pid} = spawn(
-		'/usr/sbin/mariadbd', '--no-defaults', "--datadir=$node->{dir}", '--skip-networking',
+		'setsid', '/usr/sbin/mariadbd', '--no-defaults', "--datadir=$node->{dir}",
+		$node->{tcp_host} ? ("--bind-address=$node->{tcp_host}", "--port=$node->{port}") : '--skip-networking',
 		"--socket=$node->{socket}", "--pid-file=$node->{dir}/mariadb.pid",
 		"--log-error=$node->{dir}.log", '--binlog-format=ROW', '--innodb-autoinc-lock-mode=2',
 		'--innodb-flush-log-at-trx-commit=1', '--innodb-buffer-pool-size=256M',
@@ -49,7 +51,8 @@ sub galera_start
 		"--wsrep-provider-options=$options", "--wsrep-cluster-address=gcomm://$address",
 		"--wsrep-node-address=127.0.0.1:$node->{group_port}", "--wsrep-slave-threads=$processors",
 		"--wsrep-sync-wait=$node->{sync_wait}",
-		'--wsrep-sst-method=rsync', '--wsrep-sst-receive-address=127.0.0.1:' . free_port(), @overrides);
+		'--wsrep-sst-method=rsync', '--wsrep-sst-receive-address=127.0.0.1:' . free_port(),
+		@{ $node->{options} }, @overrides);
 	until ((galera_query($node, "SHOW STATUS LIKE 'wsrep_local_state_comment'") // '') =~ /Synced/)
 	{
 		die "$node->{name} did not start:\n" . `tail -n 20 '$node->{dir}.log'` if time() > $end;
@@ -93,14 +96,18 @@ sub galera_discard
 	return;
 }
 
+# %p can have further "options" of the servers, "has_tcp" for their clients, and a function "load"
+# that fills the first node before it is copied.
 sub make_galera
 {
-	my ($work, $name, $sync_wait, $network) = @_;
+	my ($work, $name, $sync_wait, $network, %p) = @_;
 	my @nodes = map {
 		+{  name       => "$name-$_",
 			dir        => "$work/$name-$_",
 			socket     => "$work/$name-$_.sock",
 			sync_wait  => $sync_wait,
+			options    => $p{options} // [],
+			$p{has_tcp} ? (tcp_host => '127.0.0.1', port => free_port()) : (),
 			host       => $network->{host},
 			segment    => $network->{relay} ? $_ : 0,
 			group_port => $network->{ports}[ $_ - 1 ] }
@@ -110,9 +117,11 @@ sub make_galera
 	run('mariadb-install-db', '--no-defaults', "--datadir=$first->{dir}", '--skip-test-db',
 		'--auth-root-authentication-method=normal', '--innodb-log-file-size=8M');
 
-	# The nodes start from copies of one small directory, which saves the slow state transfers.
+	# The nodes start from copies of one directory, which saves the slow state transfers.
 	galera_start($first, undef, '--innodb-log-file-size=8M');
-	galera_query($first, 'CREATE DATABASE sbtest; SHUTDOWN') // die "could not create Galera's database\n";
+	galera_query($first, 'CREATE DATABASE sbtest') // die "could not create Galera's database\n";
+	$p{load}->($first) if $p{load};
+	galera_query($first, 'SHUTDOWN') // die "could not stop $first->{name}\n";
 	waitpid $first->{pid}, 0;
 	run('rsync', '-a', '--exclude=galera.cache', "$first->{dir}/", $_->{dir}) for @others;
 	galera_start($first);

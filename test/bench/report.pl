@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# test/bench/report.pl - turns the output of "make bench" and "make bench-group" into tables.
+# test/bench/report.pl - turns the output of the "make bench" targets into tables.
 #
 #   perl test/bench/report.pl RESULTS ...            prints them as Markdown
 #   perl test/bench/report.pl --update RESULTS ...   puts them into the manual, and draws its chart
@@ -28,6 +28,7 @@ my $chart = 'docs/reference/latency.svg';
 my %label = (
 	galera                        => 'Galera',
 	'galera-sync'                 => 'Galera, current reads',
+	'mgrepl-baseline'             => 'baseline',
 	'mgrepl-one'                  => 'mgrepl',
 	'mgrepl-optimistic'           => 'optimistic',
 	'mgrepl-plain'                => 'plain transport',
@@ -36,6 +37,7 @@ my %label = (
 	'new-connections'             => 'all nodes, new connections',
 	'one-follower'                => 'a node that starts as a follower',
 	'one-node'                    => 'one node',
+	spread                        => 'all nodes',
 	'write-all-nodes'             => 'all nodes',
 	'write-leader'                => 'the leader',
 	longest_gap_nothing           => 'none',
@@ -76,7 +78,7 @@ sub last_results
 
 	for my $result (@all)
 	{
-		push @keys, join ' ', map { $_ // '' } @$result{qw(figure system script statement place clients round_trip_ms)};
+		push @keys, join ' ', map { $_ // '' } @$result{qw(figure part system reference script statement place clients round_trip_ms)};
 		$last{ $keys[-1] } = $result;
 	}
 	return @last{ uniq @keys };
@@ -131,6 +133,44 @@ sub summary_row
 
 	return (load_of($r), label_of($r->{reference} // 'standbys'), spread($r, 'ratio'),
 		number($aim, 2) . ($missed ? ', **missed**' : ''));
+}
+
+sub zones_load_of
+{
+	my ($r) = @_;
+	return "`$r->{script}`, $label{ $r->{place} }" . ($r->{figure} eq 'loopback' ? ', loopback' : '');
+}
+
+sub zones_aim_of
+{
+	my ($r) = @_;
+	return number($r->{aim}, 2) . (($r->{met} // '') eq 'no' ? ', **missed**' : '');
+}
+
+sub zones_ratio_row
+{
+	my ($r) = @_;
+	return (zones_load_of($r), label_of($r->{reference}), spread($r, 'ratio'), zones_aim_of($r));
+}
+
+sub zones_baseline_row
+{
+	my ($r) = @_;
+	return (zones_load_of($r), spread($r, 'ratio'), zones_aim_of($r));
+}
+
+sub zones_system_row
+{
+	my ($r) = @_;
+	return (zones_load_of($r), label_of($r->{system}), number($r->{tps}), number($r->{p99_ms}, 1),
+		$r->{shares} =~ s{/}{, }gr, number($r->{retries}, 2), map { number($_) } @$r{qw(backlog stretch busy_percent)});
+}
+
+sub zones_cost_row
+{
+	my ($r) = @_;
+	return (zones_load_of($r), label_of($r->{system}), number($r->{transactions}),
+		(map { number($_, 2) } @$r{qw(flushes slow_reads)}), number($r->{cpu_us}));
 }
 
 sub throughput_row
@@ -198,10 +238,18 @@ sub thin_row
 
 # File, header, the function that makes a row, and the results that get one.
 my @tables = (
+	[   $page, 'load and clients | relative to | throughput | aim',
+		\&zones_ratio_row, figure => 'zones', reference => 'galera.*|standbys' ],
+	[   $page, 'load and clients | system | per second | 99th percentile (ms) | shares (%) | retries | backlog | stretch | machine busy (%)',
+		\&zones_system_row, figure => 'zones', system => 'galera.*|standbys|mgrepl', tps => '.+', part => '' ],
+	[   $page, 'load and clients | relative to release 1.6 | aim',
+		\&zones_baseline_row, figure => 'zones|loopback', reference => 'mgrepl-baseline' ],
+	[   $full, 'load and clients | system | transactions | flushes | slow reads | CPU (µs)',
+		\&zones_cost_row, figure => 'zones|loopback', tps => '.+', part => '' ],
 	[   $page, 'load | relative to | throughput | aim',
 		\&summary_row, system => 'mgrepl', place => 'all-nodes|one-follower', script => '.*-uniform|tpcc.*' ],
 	[   $full, 'load | system | per second | ratio | retries | messages | wake-ups | CPU (µs) | busiest thread (µs)',
-		\&throughput_row, place => 'all-nodes|five-nodes|new-connections|one-follower|one-node' ],
+		\&throughput_row, place => 'all-nodes|five-nodes|new-connections|one-follower' ],
 	[   $page, 'load | system | no delay | 2 ms | 50 ms | retries at 50 ms',
 		\&distance_row, round_trip_ms => 50 ],
 	[   $full, 'statement | system | time (s) | ratio | longest pause (s) | memory (MB)',

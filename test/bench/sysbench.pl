@@ -1,8 +1,11 @@
 # test/bench/sysbench.pl - sysbench as the common client of PostgreSQL and MariaDB.
 #
-# A server with a "socket" is MariaDB.  The oltp tables have explicit ids, because Galera's
-# auto-increment leaves gaps in which updates would find no row.  Everything else is sysbench's
-# default: prepared statements, the "special" distribution, and a retry after a conflict.
+# A server with a "socket" is MariaDB.  Clients reach a server with a "tcp_host" there, without TLS.
+# The workload "zones-LOAD" is that load of zones.lua.
+#
+# The oltp tables have explicit ids, because Galera's auto-increment leaves gaps in which updates
+# would find no row.  Everything else is sysbench's default: prepared statements, the "special"
+# distribution, and a retry after a conflict.
 # The suffix "-uniform" chooses rows uniformly.  "tpcc-random" routes transactions at random, and
 # of the tpcc loads only "tpcc-prepared" prepares its statements.
 
@@ -23,22 +26,34 @@ my $patience_s = 60;
 my $seed       = 0;
 my @fields     = qw(committed attempts busy_s waiting);    # Client in counted.lua
 
+sub sysbench_connection
+{
+	my ($server) = @_;
+	my ($host, $port) = @$server{qw(tcp_host port)};
+
+	if ($server->{socket})
+	{
+		return ('--db-driver=mysql', '--mysql-user=root',
+			$host ? ("--mysql-host=$host", "--mysql-port=$port") : "--mysql-socket=$server->{socket}");
+	}
+	return ('--db-driver=pgsql', '--pgsql-user=postgres', '--pgsql-host=' . ($host // $ENV{BENCH_WORK}),
+		"--pgsql-port=$port", '--pgsql-db=' . ($server->{database} // 'postgres'));
+}
+
 # $k is the server's index in its cluster.
 sub sysbench_spawn
 {
 	my ($name, $server, $k, @arguments) = @_;
 	my ($workload, $variant) = (split(/-/, $name), '');
-	my @connection = $server->{socket}
-	  ? ('--db-driver=mysql', "--mysql-socket=$server->{socket}", '--mysql-user=root')
-	  : ('--db-driver=pgsql', "--pgsql-host=$ENV{BENCH_WORK}", "--pgsql-port=$server->{port}",
-		'--pgsql-user=postgres', '--pgsql-db=postgres');
-	my @data = $workload eq 'tpcc'
+	my @data = $workload eq 'zones' ? "--load=$variant"
+	  : $workload eq 'tpcc'
 	  ? ('--home=' . ($variant eq 'random' ? 0 : $k + 1), $variant eq 'prepared' ? '--prepared=on' : ())
 	  : ("--tables=$tables", "--table-size=$rows", '--auto_inc=off', $variant ? "--rand-type=$variant" : ());
 
 	# The default seed is the time, so processes that start together would choose the same rows.
 	local $ENV{BENCH_WORKLOAD} = $workload;
-	return spawn('sysbench', "$FindBin::RealBin/counted.lua", @connection, @data,
+	local $ENV{PGSSLMODE}      = 'disable';
+	return spawn('sysbench', "$FindBin::RealBin/counted.lua", sysbench_connection($server), @data,
 		'--rand-seed=' . ++$seed, @arguments);
 }
 
@@ -117,6 +132,20 @@ sub sysbench_clients
 	return @clients;
 }
 
+# Returns the seconds, with retries, of each transaction that has ended since the last call.
+sub sysbench_latencies
+{
+	my (@processes) = @_;
+	my @seconds;
+
+	for my $file (map { $_->{latencies} } @processes)
+	{
+		sysread($file, my $bytes, -s $file) // die "$file: $!";
+		push @seconds, unpack 'd*', $bytes;
+	}
+	return @seconds;
+}
+
 sub sysbench_wait_until_paused
 {
 	my (@processes) = @_;
@@ -147,10 +176,10 @@ sub sysbench_begin
 	for my $k (0 .. $#servers)
 	{
 		my $threads = int(($clients + $#servers - $k) / @servers) or next;
-		my $process = { shared => File::Temp->new('mgrepl-bench.XXXXXX', DIR => '/dev/shm') };
+		my $process = { map { $_ => File::Temp->new('mgrepl-bench.XXXXXX', DIR => '/dev/shm') } qw(shared latencies) };
 
-		local $ENV{BENCH_SHARED} = $process->{shared}->filename;
-		chown((stat $ENV{BENCH_WORK})[ 4, 5 ], $ENV{BENCH_SHARED});
+		local @ENV{qw(BENCH_SHARED BENCH_LATENCIES)} = map { $_->filename } @$process{qw(shared latencies)};
+		chown((stat $ENV{BENCH_WORK})[ 4, 5 ], @ENV{qw(BENCH_SHARED BENCH_LATENCIES)});
 		syswrite $process->{shared}, pack 'd*', (0) x (1 + @fields * $threads);
 		sysbench_set_paused(1, $process);
 		$process->{pid} =
