@@ -568,7 +568,7 @@ my @systems = grep { large_wanted($_->{name}) || pgbench_wanted($_->{name}) } (
 	{ name => 'mgrepl-optimistic', make => \&make_cluster, settings => 'mgrepl.mode = optimistic' },
 	$ENV{BENCH_BASELINE} ? { name => 'mgrepl-baseline', make => \&make_baseline, settings => '' } : ());
 
-measure_zones();
+my @failed_cases = measure_zones();
 $scale = 1 if !grep { pgbench_wanted($_->{name}) } @systems;    # the other loads have their own tables
 for my $system (@systems)
 {
@@ -594,3 +594,4 @@ measure_sequences($work);
 measure_groups($work);
 measure_compare();
 measure_nodes();
+die 'these cases have failed: ', join(', ', @failed_cases), "\n" if @failed_cases;

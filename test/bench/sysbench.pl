@@ -25,6 +25,7 @@ my $poll_s     = 0.02;
 my $patience_s = 60;
 my $seed       = 0;
 my @fields     = qw(committed attempts busy_s waiting);    # Client in counted.lua
+my @begun;    # the processes of sysbench_begin() that sysbench_end() has not ended
 
 sub sysbench_connection
 {
@@ -185,6 +186,7 @@ sub sysbench_begin
 		$process->{pid} =
 		  sysbench_spawn($workload, $servers[$k], $k, "--threads=$threads", '--time=0', 'run');
 		push @processes, $process;
+		push @begun,     $process;
 	}
 	sysbench_wait_until_paused(@processes);
 	return @processes;
@@ -210,10 +212,17 @@ sub sysbench_end
 	my (@processes) = @_;
 	for my $process (@processes)
 	{
+		@begun = grep { $_ != $process } @begun;
+		next if waitpid($process->{pid}, WNOHANG) != 0;
 		kill 'KILL', $process->{pid};
 		waitpid $process->{pid}, 0;
 	}
 	return;
+}
+
+sub sysbench_end_all
+{
+	return sysbench_end(@begun);
 }
 
 1;

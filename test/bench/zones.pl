@@ -11,12 +11,13 @@
 #
 # A line with a "reference" has mgrepl's throughput relative to that system: the median of the
 # rounds' ratios.  The other lines have the figures of one system.  Rates and latencies are in the
-# servers' time, CPU time is real, and counts are per committed transaction.
+# servers' time, CPU time is real, and counts are per committed transaction.  A case that fails is
+# reported on stderr, and the others still run.
 
 use strict;
 use warnings;
 
-use List::Util  qw(first max sum0 uniq);
+use List::Util  qw(any first max sum0 uniq);
 use Time::HiRes qw(sleep time);
 
 my $rounds  = $ENV{BENCH_ROUNDS} || 5;
@@ -104,9 +105,8 @@ sub zones_add_round
 	my ($run, $stretch) = @_;
 	my ($after, @latencies) = zones_sample($run);
 	my %change    = map { $_ => $after->{$_} - $run->{sample}{$_} } keys %$after;
-	my $sustained = $change{committed} - max(0, $change{backlog});
+	my $sustained = max(0, $change{committed} - max(0, $change{backlog}));
 
-	die "$run->{system}{name} has made no progress in a round\n" if $sustained <= 0;
 	$run->{sample} = $after;
 	$run->{sum}{$_} += $change{$_} for keys %change;
 	push @{ $run->{tps} },        $sustained / $change{seconds} * $stretch;
@@ -120,7 +120,7 @@ sub processes_of
 	return map { @{ $_->{sysbench} } } @runs;
 }
 
-# Measures so many rounds of runs whose clients are running, and then pauses the clients.
+# Measures so many rounds of runs whose clients are running.
 sub zones_measure
 {
 	my ($count, $round_s, $stretch, @runs) = @_;
@@ -131,19 +131,23 @@ sub zones_measure
 		sleep $round_s;
 		zones_add_round($_, $stretch) for @runs;
 	}
-	return sysbench_pause(processes_of(@runs));
+	return;
 }
 
-# The clients never pause between the warm-up and the last round.
+# The clients never pause between the warm-up and the last round.  Their last transactions run
+# without stretch, because a slow one could otherwise take minutes.
 sub zones_run_together
 {
 	my ($round_s, $stretch, @runs) = @_;
+	my @zones = map { $_->{system}{zone} } @runs;
 
 	sysbench_set_paused(0, processes_of(@runs));
 	sleep $warm_s * @runs;
-	zones_stretch($stretch, map { $_->{system}{zone} } @runs);
+	zones_stretch($stretch, @zones);
 	sleep $round_s;
-	return zones_measure($rounds, $round_s, $stretch, @runs);
+	zones_measure($rounds, $round_s, $stretch, @runs);
+	zones_stretch(1, @zones);
+	return sysbench_pause(processes_of(@runs));
 }
 
 # The start of each turn is not measured, because leases and appliers have to return.
@@ -158,8 +162,9 @@ sub zones_run_alternately
 		sysbench_set_paused(0, processes_of($run));
 		sleep $round_s / 4;
 		zones_measure(1, $round_s, $stretch, $run);
+		sysbench_pause(processes_of($run));
 	}
-	return;
+	return zones_stretch(1, map { $_->{system}{zone} // () } @runs);
 }
 
 # ---- reporting ----
@@ -173,6 +178,7 @@ sub zones_report_run
 	my $busy = 100 * $sum->{busy} / $sum->{ticks};
 	my $each = sub { $_[1] && sprintf $_[0], $_[1] / $sum->{committed} };
 
+	die "$name has made no progress\n" if !any { $_ > 0 } @{ $run->{tps} };
 	if ($run->{system}{zone})
 	{
 		die "zone.c has not delayed the disk of $name\n"
@@ -205,11 +211,14 @@ sub zones_report_run
 	return;
 }
 
+# A round in which the other system stalled has no ratio.
 sub zones_report_ratio
 {
 	my ($case, $run, $other) = @_;
-	my %ratio = with_spread('ratio', '%.2f', ratios_of_rounds($run->{tps}, $other->{tps}));
-	my $aim   = zones_aim($case, $other->{system}{name});
+	my @usable = grep { $other->{tps}[$_] > 0 } 0 .. $rounds - 1;
+	my @ratios = ratios_of_rounds(map { [ @{ $_->{tps} }[@usable] ] } $run, $other);
+	my %ratio  = with_spread('ratio', '%.2f', @ratios);
+	my $aim    = zones_aim($case, $other->{system}{name});
 
 	print json(
 		figure    => $case->{network},
@@ -245,7 +254,6 @@ sub zones_case
 	my $run_all = $is_together ? \&zones_run_together : \&zones_run_alternately;
 	$run_all->($round_s, $case->{stretch}, @runs);
 	sysbench_end(processes_of(@runs));
-	zones_stretch(1, map { $_->{zone} // () } @systems);
 	system_check($_, @{ $case->{tables} }) for @systems;
 
 	zones_report_run($case, $_) for @runs;
@@ -254,11 +262,27 @@ sub zones_case
 	return;
 }
 
-# Starts only the systems, and loads only the tables, that the cases need.
+# Returns false if the case has failed.  Its clients and delays then do not disturb the next one.
+sub zones_try_case
+{
+	my ($case, @systems) = @_;
+	my @zones = map { $_->{zone} // () } @systems;
+
+	return 1 if eval { zones_case($case, @systems); 1 };
+	die $@   if $@ eq "ended by a signal\n";
+	warn "$case->{title} has FAILED: $@";
+	sysbench_end_all();
+	zones_stretch(1, @zones);
+	zone_set_disk($_) for @zones;
+	return 0;
+}
+
+# Starts only the systems, and loads only the tables, that the cases need.  Returns the titles of
+# the cases that have failed.
 sub zones_cases
 {
 	my ($network, @cases) = @_;
-	my %tables;
+	my (%tables, @failed);
 
 	for my $case (@cases)
 	{
@@ -271,14 +295,17 @@ sub zones_cases
 	for my $case (@cases)
 	{
 		my @names = zones_system_names($case) or next;
-		zones_case($case, @system{@names});
+		zones_try_case($case, @system{@names}) or push @failed, $case->{title};
 	}
 	system_discard($_) for values %system;
-	return;
+	return @failed;
 }
 
+# Returns the titles of the cases that have failed.
 sub measure_zones
 {
+	my @failed;
+
 	for my $network (qw(zones loopback))
 	{
 		my @cases;
@@ -289,9 +316,9 @@ sub measure_zones
 			  { %$load, network => $network, place => $_, title => "$network $load->{name} $_" }
 			  for qw(one-node spread);
 		}
-		zones_cases($network, grep { compare_is_chosen($_->{title}) } @cases);
+		push @failed, zones_cases($network, grep { compare_is_chosen($_->{title}) } @cases);
 	}
-	return;
+	return @failed;
 }
 
 1;
