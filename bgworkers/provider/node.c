@@ -25,7 +25,6 @@
 #include "bgworkers/provider/voters.h"
 #include "core/address.h"
 #include "core/cert.h"
-#include "core/release.h"
 #include "core/sole_writer.h"
 #include "host/log/home.h"
 #include "host/os/clock.h"
@@ -42,7 +41,6 @@
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
 #include "pg/node/unguarded.h"
-#include "pg/node/upgrade.h"
 #include "pg/storage/flag_file.h"
 #include "pg/storage/history.h"
 #include "pg/util/guc.h"
@@ -593,7 +591,6 @@ mgrepl_provider_node_make(void)
 	if (!mg_replica_make(&mgrepl_me.replica, &config, &mgrepl_me.position, mgrepl_me.now))
 		mgrepl_provider_disk_is_broken(mgrepl_me.replica.trouble);
 	mgrepl_me.node = mgrepl_me.replica.node;
-	mg_node_set_refuses_1_6(mgrepl_me.node, mgrepl_upgrade_refuses_1_6());
 	mgrepl_provider_forget_locks();
 	mgrepl_me.awaited = 0;
 	mgrepl_me.seen_due = 0;

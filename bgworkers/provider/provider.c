@@ -420,9 +420,9 @@ tell_seen(uint64 committed)
 
 	mgrepl_me.seen_due = mgrepl_me.now + SEEN_US;
 	in.last_seen = mgrepl_seen_lowest(Max(committed_a_moment_ago(committed), held), held);
+	in.up = mgrepl_upgrade_extension_is_updated();
 	mgrepl_provider_step(&in);
 	mgrepl_upgrade_advance(mg_node_hears_1_6(mgrepl_me.node), mg_node_is_past_1_6(mgrepl_me.node));
-	mg_node_set_refuses_1_6(mgrepl_me.node, mgrepl_upgrade_refuses_1_6());
 }
 
 /* The core asks for an entry that waits for its batch on another node. */

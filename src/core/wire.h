@@ -91,7 +91,7 @@ typedef enum mg_msg_type
 /* Earlier releases test these flags, also in a refusal, so they are sent even if unused here. */
 #define MG_FRAME_LEADING	0x01	/* the sender leads its epoch and hears a quorum */
 #define MG_FRAME_LIVES		0x02	/* the sender takes votes that name its life: earlier versions refuse them */
-#define MG_FRAME_LONG		0x04	/* the sender takes writesets of more than 1 GB */
+#define MG_FRAME_ADMITS_1_6	0x04	/* see core/release.h; 1.6 always sets this, and never tests it */
 #define MG_FRAME_HISTORY	0x08	/* the sender names the processes that have led its epochs, and takes a LEAD that does */
 #define MG_FRAME_TRIALS		0x10	/* the sender accepts drafts in lanes other than 0, and votes on them */
 #define MG_FRAME_BRANCH		0x20	/* the sender knows branches (core/branch.h) */

@@ -141,6 +141,14 @@ a_release_before_1_6_is_refused(void **state)
 	assert_int_equal(w->h[2].snapshots, 0);
 }
 
+/* Tells that node that its extension is updated. */
+static void
+report_update(world *w, int i)
+{
+	feed(w, i, &(mg_input) {.type = MG_IN_SEEN,.last_seen = w->h[i].node->seen_to_come,.up = true});
+	run_effects(w, i);
+}
+
 static void
 the_upgrade_waits_for_each_member_and_the_floor(void **state)
 {
@@ -150,12 +158,16 @@ the_upgrade_waits_for_each_member_and_the_floor(void **state)
 
 	w->h[2].flipped_flags = MG_FRAME_BEFORE_1_7;
 	run_for(w, 3 * SECOND_US, 10);
+	report_update(w, 0);
+	assert_false(node->refuses_1_6);
 	assert_true(mg_node_hears_1_6(node));
 	assert_false(mg_node_is_past_1_6(node));
 
 	run_for(w, SECOND_US, 0);
 	last_of_1_6 = mg_node_delivered(node);
 	w->h[2].flipped_flags = 0;
+	run_for(w, SECOND_US, 0);
+	report_update(w, 0);
 	run_for(w, 3 * SECOND_US, 0);
 	assert_false(mg_node_hears_1_6(node));
 	assert_false(mg_node_is_past_1_6(node));
@@ -174,13 +186,22 @@ return_to_1_6(world *w)
 	run_for(w, 8 * SECOND_US, 0);
 }
 
+/* Only a follower's extension is updated, and the leader restarts. */
 static void
 release_1_6_is_refused_after_the_upgrade(void **state)
 {
 	world	   *w = *state;
 
-	mg_node_set_refuses_1_6(w->h[0].node, true);
-	mg_node_set_refuses_1_6(w->h[1].node, true);
+	report_update(w, 1);
+	run_for(w, 3 * SECOND_US, 10);
+	assert_true(mg_node_is_past_1_6(w->h[1].node));
+	run_for(w, SECOND_US, 0);
+	for (int i = 0; i < w->n; i++)
+		assert_int_equal(mg_load_u16(w->h[i].saved), 3);
+	restart(w, 0);
+	assert_true(w->h[0].node->refuses_1_6);
+	run_for(w, 3 * SECOND_US, 0);
+
 	return_to_1_6(w);
 	assert_int_equal(mg_node_view(w->h[0].node)->n, 2);
 	assert_false(mg_node_hears_1_6(w->h[0].node));
@@ -192,15 +213,57 @@ release_1_6_is_refused_after_the_upgrade(void **state)
 	assert_int_equal(w->h[2].snapshots, 0);
 }
 
+/* The other nodes get no frame in which node 1 refuses release 1.6. */
+static void
+refuse_unnoticed(world *w)
+{
+	w->h[1].flipped_flags = MG_FRAME_ADMITS_1_6;
+	report_update(w, 1);
+}
+
 static void
 a_member_that_the_leader_admits_is_heard(void **state)
 {
 	world	   *w = *state;
 
-	mg_node_set_refuses_1_6(w->h[1].node, true);
+	refuse_unnoticed(w);
+	run_for(w, 3 * SECOND_US, 10);
+	assert_false(mg_node_is_past_1_6(w->h[1].node));
+
+	run_for(w, SECOND_US, 0);
 	return_to_1_6(w);
 	assert_int_equal(mg_node_view(w->h[1].node)->n, 3);
 	assert_true(mg_node_hears_1_6(w->h[1].node));
+}
+
+static void
+a_joiner_of_1_6_loses_its_admission(void **state)
+{
+	world	   *w = three_members_of(4, test_random());
+	mg_node    *leader = w->h[0].node;
+	int			joiner = -1;
+
+	(void) state;
+	settle(w, 3);
+	w->h[3].flipped_flags = MG_FRAME_BEFORE_1_7;
+	w->h[3].role = MG_ROLE_ARBITRATOR;
+	node_start(w, 3, 0, false);
+	join(w, 3, w->h[0].address);
+
+	/* Under load, the joiner's view has to wait for the entries that were ordered before. */
+	for (int k = 0; k < 2000 && joiner < 0; k++)
+	{
+		world_step(w, 1000, 100);
+		joiner = mg_peer_of_incarnation(leader, w->h[3].node->config.incarnation);
+		if (joiner >= 0 && !leader->peers[joiner].near)
+			joiner = -1;
+	}
+	assert_true(joiner >= 0 && leader->peers[joiner].kind == MG_PEER_LEARNER);
+	report_update(w, 0);
+	run_for(w, 3 * SECOND_US, 10);
+	assert_int_equal(mg_view_size(mg_node_view(leader)), 3);
+	assert_true(mg_node_is_past_1_6(leader));
+	world_free(w);
 }
 
 /* The evicted node does not hear of its eviction, and its writesets are still on their way. */
@@ -234,6 +297,7 @@ main(void)
 										end),
 		cmocka_unit_test_setup_teardown(release_1_6_is_refused_after_the_upgrade, begin, end),
 		cmocka_unit_test_setup_teardown(a_member_that_the_leader_admits_is_heard, begin, end),
+		cmocka_unit_test(a_joiner_of_1_6_loses_its_admission),
 		cmocka_unit_test_setup_teardown(an_eviction_damages_no_frame, begin, end),
 	};
 

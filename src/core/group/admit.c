@@ -562,6 +562,7 @@ mg_on_join_request(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 		snprintf(node->peers[i].name, sizeof(node->peers[i].name), "%s", q.name);
 	}
 	node->peers[i].heard_us = node->now_us;
+	mg_release_note_frame(node, i, fh);
 	if (is_at_work(node, &node->peers[i]))
 		return;
 

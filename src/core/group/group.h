@@ -275,6 +275,7 @@ typedef struct mg_peer
 	char		sql_address[MG_ADDRESS_BYTES_MAX];
 	bool		spoke;			/* this process has heard it */
 	bool		runs_1_7;		/* its last frame lacked MG_FRAME_BEFORE_1_7 */
+	bool		refuses_1_6;	/* that frame was a member's, and lacked MG_FRAME_ADMITS_1_6 too */
 	bool		knows_self;		/* it has data, and its newest view holds this node in a life that was its own */
 	uint32_t	reach;			/* so many entries are in its log, 0: not told */
 	uint32_t	told_life;		/* it has told its address itself in this life: only a view of a later one knows better */
@@ -649,7 +650,7 @@ struct mg_node
 	mg_pace		pace;
 	int64_t		old_member_us;	/* when a member older than release 1.6 was last heard, 0: never */
 	mg_seqno	all_1_7_from;	/* no writeset from this seqno on is of release 1.6; 0: not known */
-	bool		refuses_1_6;	/* see mg_node_set_refuses_1_6() */
+	bool		refuses_1_6;	/* see core/release.h; it is part of the saved state */
 	uint64_t	frames_damaged;
 	uint64_t	held_back_us;	/* leader: so long commits have waited for a member that lags ... */
 	int64_t		held_back_since;	/* ... and wait now, 0: they do not */
@@ -891,6 +892,8 @@ extern void mg_peers_tick(mg_node *node);
 extern bool mg_hears_old_member(const mg_node *node);
 #define MG_LATE_RELEASE		"runs mgrepl 1.6, but the upgrade to 1.7 is complete"
 extern bool mg_is_late_release(const mg_node *node, const mg_frame_header *fh);
+extern void mg_release_note_frame(mg_node *node, int i, const mg_frame_header *fh);
+extern void mg_release_on_updated(mg_node *node);
 extern void mg_release_tick(mg_node *node);
 extern void mg_put_payload(mg_node *node, const mg_pending *p);
 extern void mg_put_payload_except(mg_node *node, uint32_t omitted, const mg_pending *p);

@@ -962,7 +962,7 @@ mg_on_receive(mg_node *node, const mg_input *in)
 		node->peers[i].line.takes_compressed = (fh.flags & MG_FRAME_COMPRESSED) != 0;
 		node->peers[i].route.takes_relays = (fh.flags & MG_FRAME_RELAYS) != 0;
 		node->peers[i].reach = fh.reach;
-		node->peers[i].runs_1_7 = (fh.flags & MG_FRAME_BEFORE_1_7) == 0;
+		mg_release_note_frame(node, i, &fh);
 		if (fh.member != 0)
 		{
 			node->peers[i].replaced = false;	/* it does speak as a member */

@@ -10,6 +10,7 @@
 
 #define STATE_VERSION			1
 #define STATE_VERSION_VOTERS	2	/* a view keeps votes; release 1.4 must not resume from it */
+#define STATE_VERSION_UPGRADED	3	/* the node refuses release 1.6, and must not run it either */
 
 /*
  * Frames carry a hash of the cluster's name, UUID and branch, so that those of others are
@@ -32,6 +33,14 @@ mg_state_rehash(mg_node *node)
 	node->cluster_hash = mg_state_hash(node, node->branches.sought);
 }
 
+static uint16_t
+version_for(const mg_node *node)
+{
+	if (node->refuses_1_6)
+		return STATE_VERSION_UPGRADED;
+	return node->latest.keeps_votes || node->old.keeps_votes ? STATE_VERSION_VOTERS : STATE_VERSION;
+}
+
 void
 mg_state_save(mg_node *node)
 {
@@ -39,7 +48,7 @@ mg_state_save(mg_node *node)
 	size_t		at = b->len;
 	mg_effect  *fx;
 
-	mg_buf_put_u16(b, node->latest.keeps_votes || node->old.keeps_votes ? STATE_VERSION_VOTERS : STATE_VERSION);
+	mg_buf_put_u16(b, version_for(node));
 	mg_buf_put(b, node->uuid.bytes, sizeof(node->uuid.bytes));
 	mg_buf_put_u32(b, node->self);
 	mg_buf_put_u32(b, node->life);
@@ -70,7 +79,7 @@ mg_state_save(mg_node *node)
 bool
 mg_state_format_is_unknown(const void *bytes, size_t len)
 {
-	return len >= 2 && mg_load_u16(bytes) > STATE_VERSION_VOTERS;
+	return len >= 2 && mg_load_u16(bytes) > STATE_VERSION_UPGRADED;
 }
 
 static bool
@@ -78,7 +87,7 @@ read_version(mg_reader *r)
 {
 	uint16_t	version = mg_read_u16(r);
 
-	return version == STATE_VERSION || version == STATE_VERSION_VOTERS;
+	return version >= STATE_VERSION && version <= STATE_VERSION_UPGRADED;
 }
 
 bool
@@ -164,6 +173,7 @@ mg_state_restore(mg_node *node, const void *bytes, size_t len)
 				  mg_branch_name_of(branch.id).text, mg_branch_name_of(node->branches.own.id).text);
 		return;
 	}
+	node->refuses_1_6 = mg_load_u16(bytes) == STATE_VERSION_UPGRADED;
 	node->branches.sought = sought;
 	mg_state_rehash(node);
 	node->promised = node->seen_epoch = promised;

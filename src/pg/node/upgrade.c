@@ -22,8 +22,8 @@
 /* True if the current transaction has found the extension at version 1.7 or later */
 static bool found_update = false;
 
-static bool
-extension_is_updated(void)
+bool
+mgrepl_upgrade_extension_is_updated(void)
 {
 	return pg_atomic_read_u32(&mgrepl_shared->extension_is_updated) != 0;
 }
@@ -37,14 +37,7 @@ members_are_upgraded(void)
 bool
 mgrepl_upgrade_is_complete(void)
 {
-	return extension_is_updated() && members_are_upgraded();
-}
-
-bool
-mgrepl_upgrade_refuses_1_6(void)
-{
-	return mgrepl_upgrade_is_complete() &&
-		pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES;
+	return mgrepl_upgrade_extension_is_updated() && members_are_upgraded();
 }
 
 void
@@ -77,7 +70,7 @@ mgrepl_upgrade_load(bool is_member)
 {
 	if (access(MARKER_FILE, F_OK) == 0)
 		pg_atomic_write_u32(&mgrepl_shared->members_are_upgraded, 0);
-	else if (is_member && !extension_is_updated())
+	else if (is_member && !mgrepl_upgrade_extension_is_updated())
 		mgrepl_upgrade_begin();
 	else
 		pg_atomic_write_u32(&mgrepl_shared->members_are_upgraded, 1);
@@ -91,7 +84,7 @@ mgrepl_upgrade_advance(bool hears_1_6, bool is_past_1_6)
 		if (hears_1_6)
 			mgrepl_upgrade_begin();
 	}
-	else if (is_past_1_6 && extension_is_updated())
+	else if (is_past_1_6 && mgrepl_upgrade_extension_is_updated())
 	{
 		(void) durable_unlink(MARKER_FILE, LOG);
 		pg_atomic_write_u32(&mgrepl_shared->members_are_upgraded, 1);

@@ -11,9 +11,7 @@
  * older than 1.7, joins by dump, or receives a frame of 1.6.  It is complete when the extension is
  * updated and mg_node_is_past_1_6() holds.  Afterward, a member that is down disables nothing.
  *
- * From then on, this node refuses nodes of 1.6.  A leader whose own upgrade is incomplete can still
- * admit one.  This node's upgrade then begins again, but its open transactions lack the keys of
- * 1.6.  So no node may return to 1.6 between the first and the last update of the extension.
+ * By then, all members refuse release 1.6 for good, and cannot run it themselves (core/release.h).
  */
 #ifndef MGREPL_UPGRADE_H
 #define MGREPL_UPGRADE_H
@@ -27,11 +25,8 @@
  */
 extern bool mgrepl_upgrade_is_complete(void);
 
-/*
- * Returns true if nodes of release 1.6 must be refused.  A server that belongs to no cluster yet
- * refuses none, because it may join a cluster of 1.6.
- */
-extern bool mgrepl_upgrade_refuses_1_6(void);
+/* Returns true if the main database has version 1.7 or later of the extension. */
+extern bool mgrepl_upgrade_extension_is_updated(void);
 
 /* Reads the extension's version in the main database.  It counts when the transaction commits. */
 extern void mgrepl_upgrade_check_extension(void);
