@@ -20,6 +20,7 @@
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
+#include "pg/node/upgrade.h"
 #include "pg/nontable/sequence.h"
 #include "pg/storage/flag_file.h"
 #include "pg/storage/gaps.h"
@@ -72,6 +73,7 @@ position_of_new_cluster(void)
 		uuid.bytes[6] = (uuid.bytes[6] & 0x0f) | 0x40;	/* RFC 4122, version 4 */
 		uuid.bytes[8] = (uuid.bytes[8] & 0x3f) | 0x80;
 		mgrepl_position_create(&uuid);
+		mgrepl_upgrade_check_extension();	/* sets the data format */
 		found.uuid = uuid;
 	}
 	CommitTransactionCommand();

@@ -33,7 +33,7 @@ check_data(void)
 
 	StartTransactionCommand();
 	format = mgrepl_position_data_format();
-	if (format > MG_DATA_FORMAT_DATABASES)
+	if (format > MG_DATA_FORMAT_UPGRADED)
 		mgrepl_format_halt(psprintf("the database has format %d", format));
 	if (format == MG_DATA_FORMAT_1_0)
 		ereport(LOG,

@@ -20,7 +20,9 @@
  * per member; it also names a reservation.  time_us: microseconds since the
  * Unix epoch, by the origin's clock; for people, nothing is decided by it.
  * database: the cluster's number for the database of the events; 0 is mgrepl.database.
- * The version is 2 if that is not 0 or MG_WS_DATABASES is set, and otherwise 1.
+ *
+ * The version is 3 with MG_WS_UPGRADED.  Otherwise it is 2 if the database is not 0 or
+ * MG_WS_DATABASES is set, and else 1.
  */
 #ifndef MG_CORE_WRITESET_H
 #define MG_CORE_WRITESET_H
@@ -39,7 +41,8 @@
 #define MG_WS_STRICT	0x0008	/* writesets of its own member above last_seen are in its way, too (core/trx.h: orphans) */
 #define MG_WS_PREPARE	0x0010	/* is prepared at its place, and ended by a later one */
 #define MG_WS_DATABASES	0x0020	/* creates, drops or renames a replicated database */
-#define MG_WS_FLAGS_ALL	0x003f
+#define MG_WS_UPGRADED	0x0040	/* may lack keys or table locks that release 1.6 relies on */
+#define MG_WS_FLAGS_ALL	0x007f
 
 /*
  * A certification key: 62 bits of hash, 2 bits of strength in the low bits.
@@ -188,7 +191,7 @@ typedef struct mg_event
 /* Walks the events of an opened writeset: *at starts at 0; false at the end. */
 extern bool mg_writeset_next_event(const mg_writeset *ws, uint64_t *at, mg_event *event);
 
-/* Layouts of event bodies.  Both exist under writeset version 1; a third needs version 2. */
+/* Layouts of event bodies.  Both exist under writeset version 1; a third needs a new one. */
 typedef enum mg_event_format
 {
 	MG_EVENT_FORMAT_CURRENT = 0,

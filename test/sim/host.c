@@ -735,6 +735,16 @@ tell_late_flush(world *w, sim_host *h)
 	h->late_flush = percent(w, 80) ? h->late_flush : 0;
 }
 
+/* In every fourth run, the extension of one host is updated after some seconds. */
+static bool
+is_updated(const world *w, const sim_host *h)
+{
+	uint64_t	choice = mg_mix64(w->seed ^ UINT64_C(0x75706461746564));
+
+	return choice % 4 == 0 && h == &w->hosts[(choice >> 8) % 3] &&
+		w->now >= (int64_t) ((choice >> 16) % 8) * SECOND;
+}
+
 void
 host_round(world *w, sim_host *h)
 {
@@ -760,7 +770,9 @@ host_round(world *w, sim_host *h)
 	in.up = h->stored_awaited = false;
 	in.type = MG_IN_SEEN;
 	in.last_seen = clients_seen(w, h);
+	in.up = is_updated(w, h);
 	host_feed(w, h, &in);
+	in.up = false;
 	in.last_seen = 0;
 	apply_tell(w, h);
 

@@ -84,6 +84,7 @@ read_names(void)
 		Datum		name = heap_getattr(tuple, Anum_pg_replication_origin_roname,
 										RelationGetDescr(rel), &isnull);
 		char	   *label = TextDatumGetCString(name);
+		int			format;
 
 		if (strncmp(label, PREFIX, strlen(PREFIX)) == 0 &&
 			mg_uuid_parse(label + strlen(PREFIX), &named.uuid) == MG_OK)
@@ -91,8 +92,10 @@ read_names(void)
 			named.n_clusters++;
 			named.id = form->roident;
 		}
-		else if (sscanf(label, DATABASE_FORMAT, &named.database) != 1)
-			(void) sscanf(label, DATA_FORMAT_ORIGIN, &named.format);
+		else if (sscanf(label, DATA_FORMAT_ORIGIN, &format) == 1)
+			named.format = Max(named.format, format);	/* two transactions can raise it at once */
+		else
+			(void) sscanf(label, DATABASE_FORMAT, &named.database);
 		pfree(label);
 	}
 	systable_endscan(scan);

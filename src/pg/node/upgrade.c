@@ -13,6 +13,8 @@
 #include "storage/fd.h"
 
 #include "host/os/statefile.h"
+#include "pg/node/format.h"
+#include "pg/node/position.h"
 #include "pg/node/shmem.h"
 #include "pg/util/extension.h"
 #include "pg/util/guc.h"
@@ -40,11 +42,29 @@ mgrepl_upgrade_is_complete(void)
 	return mgrepl_upgrade_extension_is_updated() && members_are_upgraded();
 }
 
+/*
+ * Keeps release 1.6 from a member's data and its backups.  They can hold prepared transactions with
+ * locks on rows without a key, which its appliers would not avoid.  The data of release 1.0 keeps
+ * its format until its sequences are converted.
+ */
+static void
+raise_data_format(void)
+{
+	int			format = mgrepl_position_data_format();
+
+	if (OidIsValid(mgrepl_position_database()) &&
+		format != MG_DATA_FORMAT_1_0 && format < MG_DATA_FORMAT_UPGRADED)
+		mgrepl_position_set_data_format(MG_DATA_FORMAT_UPGRADED);
+}
+
 void
 mgrepl_upgrade_check_extension(void)
 {
-	if (get_database_oid(mgrepl_database, true) == MyDatabaseId)
-		found_update = mgrepl_extension_is_at_least(1, 7);
+	if (get_database_oid(mgrepl_database, true) != MyDatabaseId)
+		return;
+	found_update = mgrepl_extension_is_at_least(1, 7);
+	if (found_update)
+		raise_data_format();
 }
 
 void

@@ -28,7 +28,10 @@ extern bool mgrepl_upgrade_is_complete(void);
 /* Returns true if the main database has version 1.7 or later of the extension. */
 extern bool mgrepl_upgrade_extension_is_updated(void);
 
-/* Reads the extension's version in the main database.  It counts when the transaction commits. */
+/*
+ * Reads the extension's version in the main database.  If it is updated, a member's data gets
+ * MG_DATA_FORMAT_UPGRADED.  Both count when the transaction commits.
+ */
 extern void mgrepl_upgrade_check_extension(void);
 extern void mgrepl_upgrade_xact_end(bool is_commit);
 

@@ -57,6 +57,7 @@
 #include "pg/node/prepared_list.h"
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
+#include "pg/node/upgrade.h"
 #include "pg/patch/wide_snapshot.h"
 #include "pg/sst/dump.h"
 #include "pg/sst/sst.h"
@@ -486,6 +487,7 @@ mgrepl_adopt_position(PG_FUNCTION_ARGS)
 				 errmsg("\"%s\" is not a valid position", position),
 				 errhint("Specify the uuid:seqno value that mgrepl.export_snapshot() returned on the donor.")));
 	mgrepl_position_create(&gtid.uuid);
+	mgrepl_upgrade_check_extension();	/* sets the data format */
 	mgrepl_branch_write(&mgrepl_shared->transfer.branch, NULL);
 	mgrepl_position_enter(gtid.seqno);
 	adopts = true;

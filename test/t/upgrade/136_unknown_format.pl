@@ -145,6 +145,8 @@ for my $what (sort keys %in_record)
 	with_changed_file($what, segment(), sub { change_record($_[0], $seqno, $change) }, $reason);
 }
 
+is($c->sql($_, q{SELECT roname FROM pg_replication_origin WHERE roname ^@ 'mgrepl_format_'}),
+	'mgrepl_format_4', "node $_ of a new cluster has the current data format") for $c->all;
 $c->sql(3, q{SET mgrepl.replicate = off; SELECT pg_replication_origin_create('mgrepl_format_99')});
 $c->node(3)->restart;
 expect_halt('database', qr/the\ database\ has\ format\ 99/x);

@@ -1,5 +1,5 @@
 # Until an upgrade from 1.6 is complete, transactions also take the keys and locks of that release.
-# The nodes switch separately, and beside open transactions.  Afterward, they refuse release 1.6.
+# The nodes switch separately, and beside open transactions.
 
 use strict;
 use warnings;
@@ -10,7 +10,7 @@ use MgLocks qw(must outcome start_waiting);
 use MgRelease;
 use Test::More;
 
-MgLogs::expect(qr/lock not available/, qr/but the upgrade to 1[.]7 is complete/);
+MgLogs::expect(qr/lock not available/);
 
 my $old = MgRelease->new('1.6');
 my $c = $old->cluster(
@@ -131,34 +131,6 @@ is(other_room(2, 9, 30_000), '', 'different rooms no longer conflict');
 $c->sql(1, 'ALTER EXTENSION mgrepl UPDATE');
 complete_upgrade(1);
 
-# ---- release 1.6 cannot return ----
-sub refuses_old_node
-{
-	my ($i, $offset, $name) = @_;
-
-	ok($c->node($i)->wait_for_log(qr/refused: it runs mgrepl 1[.]6, but the upgrade/, $offset),
-		$name);
-	is($c->sql($i, q{SELECT count(*) FROM mgrepl.members WHERE name = 'n1' AND synced}),
-		0, '... which does not become a member');
-	ok(!is_upgrading($i), '... and the upgrade stays complete');
-	return;
-}
-
-$c->node(1)->stop;
-$c->wait_size(2, 2, 3);
-my $offset = -s $c->node(2)->logfile;
-$old->start($c, 1);
-refuses_old_node(2, $offset, 'a node that returns with release 1.6 is refused');
-
-$c->node(1)->stop;
-$c->kill_node(2, 3);
-$offset = -s $c->node(2)->logfile;
-$c->start_node($_) for 2, 3;
-$old->start($c, 1);
-$c->wait_synced($_) for 2, 3;
-refuses_old_node(2, $offset, 'it is also refused after a restart');
-
-upgrade(1);
 $c->same_content('the nodes are equal');
 
 done_testing();

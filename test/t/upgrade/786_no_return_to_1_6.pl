@@ -1,0 +1,126 @@
+# Until an extension is updated, a node can return to release 1.6.  Afterward, that release halts
+# at a node's state, log or data, and even a leader that is not updated refuses it.
+
+use strict;
+use warnings;
+
+use Carp;
+use File::Copy qw(copy);
+use File::Path qw(remove_tree);
+use MgNetns;
+use MgCluster;
+use MgRelease;
+use PostgreSQL::Test::RecursiveCopy;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+MgLogs::expect(qr/but the upgrade to 1[.]7 is complete/);
+
+my $old = MgRelease->new('1.6');
+my $c = $old->cluster(nodes => 3, calm => 1, setup => 'CREATE TABLE t (id serial PRIMARY KEY)');
+my $insert = 'INSERT INTO t DEFAULT VALUES';
+my $spare = PostgreSQL::Test::Utils::tempdir();
+
+sub log_dir { return $c->node($_[0])->data_dir . '/pgsql_tmp.mgrepl'; }
+
+sub is_upgrading { return -e $c->node($_[0])->data_dir . '/pg_stat/mgrepl.upgrading'; }
+
+sub upgrade
+{
+	my ($i) = @_;
+
+	$c->node($i)->stop;
+	MgRelease::upgrade($c, $i);
+	return MgRelease::wait_for_all($c);
+}
+
+# Runs $code while that node has release 1.6, and then restores its log directory.
+# $prepare can change the directory first.
+sub with_1_6
+{
+	my ($i, $prepare, $code) = @_;
+
+	PostgreSQL::Test::RecursiveCopy::copypath(log_dir($i), "$spare/log");
+	$prepare->();
+	$old->start($c, $i);
+	$code->();
+	$c->node($i)->stop;
+	remove_tree(log_dir($i));
+	PostgreSQL::Test::RecursiveCopy::copypath("$spare/log", log_dir($i));
+	remove_tree("$spare/log");
+	return;
+}
+
+sub halts
+{
+	my ($i, $reason, $name) = @_;
+
+	$c->wait_sql($i, q{SELECT value ~ '^this node is halted' FROM mgrepl.status
+		WHERE name = 'node_state_reason'}, 't');
+	return like($c->status($i, 'node_state_reason'), $reason, $name);
+}
+
+# ---- before the update ----
+upgrade($_) for 3, 2, 1;
+$c->sql($_, $insert) for $c->all;
+$c->node(3)->stop;
+$c->sql(1, $insert);
+$old->start($c, 3);
+MgRelease::wait_for_all($c);
+is($c->sql(3, 'SELECT count(*) FROM t'), 4, 'release 1.6 reads what was written before the update');
+upgrade(3);
+
+# ---- only a follower is updated ----
+my $leader = $c->leader(1);
+my ($updated, $other) = grep { $_ != $leader } $c->all;
+
+copy(log_dir($other) . '/node.state', "$spare/node.state") or croak "node.state: $!";
+$c->sql($updated, 'ALTER EXTENSION mgrepl UPDATE');
+MgCluster::wait_for('the switch', sub { $c->sql($updated, $insert); !is_upgrading($updated) });
+
+# A later entry proves to the restarted node that its first unapplied writeset is agreed.
+$c->settle;
+$c->pause_appliers($other);
+$c->unconfirmed($updated, $insert);
+my $unapplied = $c->status($updated, 'committed_seqno');
+$c->wait_sql($leader,
+	"SELECT value::bigint >= $unapplied FROM mgrepl.status WHERE name = 'committed_seqno'");
+$c->unconfirmed($updated, $insert);
+$c->wait_sql($updated,
+	"SELECT flushed > $unapplied FROM mgrepl.stat_members WHERE name = 'n$other'");
+$c->kill_node($other);
+$c->node($other)
+  ->append_conf('postgresql.conf', "mgrepl.cluster_address = '@{[ $c->address($leader) ]}'\n");
+
+with_1_6($other, sub { },
+	sub { halts($other, qr/node[.]state" has an unknown format/, 'it halts at the state') });
+with_1_6(
+	$other,
+	sub { copy("$spare/node.state", log_dir($other) . '/node.state') or croak "node.state: $!" },
+	sub { halts($other, qr/log entry at seqno \d+ has an unknown format/, '... at a writeset') });
+with_1_6(
+	$other,
+	sub { remove_tree(log_dir($other)) },
+	sub {
+		ok($c->wait_log($other, qr/the joining node runs mgrepl 1[.]6, but the upgrade/),
+			'it is refused if it has lost both');
+		$c->wait_log($leader, qr/a joining node refused: it runs mgrepl 1[.]6/);
+		ok(is_upgrading($leader), '... also by a node whose own upgrade is incomplete');
+	});
+ok(!is_upgrading($updated), 'the other upgrade stays complete');
+MgRelease::upgrade($c, $other);
+MgRelease::wait_for_all($c);
+
+# A base backup has no log directory.
+$c->node($updated)->stop;
+with_1_6(
+	$updated,
+	sub { remove_tree(log_dir($updated)) },
+	sub { halts($updated, qr/the database has format 4/, 'it halts at the updated data') });
+MgRelease::upgrade($c, $updated);
+MgRelease::wait_for_all($c);
+
+$c->sql($_, $insert) for $c->all;
+$c->same_content('with release 1.7, the nodes return and are equal');
+
+done_testing();
