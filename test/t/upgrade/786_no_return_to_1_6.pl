@@ -9,6 +9,7 @@ use File::Copy qw(copy);
 use File::Path qw(remove_tree);
 use MgNetns;
 use MgCluster;
+use MgLocks qw(must);
 use MgRelease;
 use PostgreSQL::Test::RecursiveCopy;
 use PostgreSQL::Test::Utils;
@@ -78,17 +79,13 @@ copy(log_dir($other) . '/node.state', "$spare/node.state") or croak "node.state:
 $c->sql($updated, 'ALTER EXTENSION mgrepl UPDATE');
 MgCluster::wait_for('the switch', sub { $c->sql($updated, $insert); !is_upgrading($updated) });
 
-# A later entry proves to the restarted node that its first unapplied writeset is agreed.
+# A starting node certifies its log again from the floor, which this transaction holds.
+my $holder = $c->session($updated);
+must($holder, 'BEGIN ISOLATION LEVEL SERIALIZABLE; TABLE t');
+$c->sql($updated, $insert) for 1, 2;
 $c->settle;
-$c->pause_appliers($other);
-$c->unconfirmed($updated, $insert);
-my $unapplied = $c->status($updated, 'committed_seqno');
-$c->wait_sql($leader,
-	"SELECT value::bigint >= $unapplied FROM mgrepl.status WHERE name = 'committed_seqno'");
-$c->unconfirmed($updated, $insert);
-$c->wait_sql($updated,
-	"SELECT flushed > $unapplied FROM mgrepl.stat_members WHERE name = 'n$other'");
-$c->kill_node($other);
+$c->node($other)->stop;
+$holder->quit;
 $c->node($other)
   ->append_conf('postgresql.conf', "mgrepl.cluster_address = '@{[ $c->address($leader) ]}'\n");
 
@@ -120,6 +117,7 @@ with_1_6(
 MgRelease::upgrade($c, $updated);
 MgRelease::wait_for_all($c);
 
+$c->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for $leader, $other;
 $c->sql($_, $insert) for $c->all;
 $c->same_content('with release 1.7, the nodes return and are equal');
 
