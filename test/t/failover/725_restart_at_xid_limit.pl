@@ -10,6 +10,7 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $c = MgCluster->new(
+	calm => 1,
 	conf => "autovacuum_naptime = 1s\nmgrepl.stall_timeout = 1s\n" .
 	  "wal_level = logical\nmax_slot_wal_keep_size = 1GB\n",
 	setup => 'CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)');

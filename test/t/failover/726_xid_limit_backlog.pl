@@ -9,6 +9,7 @@ use MgXids;
 use Test::More;
 
 my $c = MgCluster->new(
+	calm => 1,
 	conf => $MgCluster::transfer_conf .
 	  "autovacuum = off\nmgrepl.stall_timeout = 1s\nmgrepl.drain_grace = 0\n",
 	setup => 'CREATE TABLE t (id int PRIMARY KEY)');

@@ -179,6 +179,7 @@ like(result(send_sql($stalled, 'INSERT INTO t VALUES (103, 0)')), qr/ERROR:  57P
 $c->resume(3);
 $c->alter_system(3, 'mgrepl.stall_timeout' => undef);
 $c->settle;
+$c->wait_sql(3, q{SELECT count(*) FROM mgrepl.conditions WHERE condition = 'apply_stalled'}, 0);
 is(result(send_sql($stalled, 'INSERT INTO t VALUES (103, 0) RETURNING id')), 103, '... and the session writes later');
 
 done_testing();

@@ -9,6 +9,7 @@ use strict;
 use warnings;
 
 use MgCluster;
+use MgDeferrable;
 use Test::More;
 
 MgLogs::expect_cancels();
@@ -43,24 +44,13 @@ sub deposit_beside
 	return;
 }
 
-# Returns true if the session that matches $where keeps waiting, and false if $has_ended first.
-sub keeps_waiting
-{
-	my ($node, $where, $has_ended) = @_;
-	my $waits = "SELECT count(*) FROM pg_stat_activity WHERE $where AND state = 'active'
-		AND wait_event_type IN ('Extension', 'IPC') AND now() - query_start > '0.5 s'";
-
-	MgCluster::wait_for('the report to wait or end', sub { $has_ended->() || $c->sql($node, $waits) });
-	return !$has_ended->();
-}
-
 sub start_report
 {
 	my ($node, $session) = @_;
 
 	$session->run($begin_report);
 	$session->start($balances);
-	return keeps_waiting($node, 'pid = ' . $session->pid, sub { $session->finished });
+	return MgDeferrable::keeps_waiting($c, $node, 'pid = ' . $session->pid, sub { $session->finished });
 }
 
 for my $case ([ transparent => 2 ], [ optimistic => 2 ], [ transparent => 1 ])
@@ -163,7 +153,8 @@ is($report->run('COMMIT')->{sqlstate}, '40001', 'and the report fails certificat
 		[ qw(pg_dump --serializable-deferrable --data-only -t account),
 			$node->connstr('postgres') . ' application_name=pg_dump' ],
 		'>', \$dump, '2>', \$err);
-	ok(keeps_waiting(2, q{application_name = 'pg_dump'}, sub { $run->pump_nb; !$run->pumpable }),
+	ok( MgDeferrable::keeps_waiting($c, 2, q{application_name = 'pg_dump'},
+			sub { $run->pump_nb; !$run->pumpable }),
 		'pg_dump waits');
 	$writer->run("$withdraw; COMMIT");
 	ok($run->finish, 'and succeeds') or diag($err);
@@ -183,7 +174,7 @@ is($report->run('COMMIT')->{sqlstate}, '40001', 'and the report fails certificat
 	$reader->start("\\lo_export 4711 $file");
 	MgCluster::wait_for('the export to wait or end', sub {
 		$reader->finished || $c->sql(2, q{SELECT count(*) FROM pg_stat_activity
-			WHERE state = 'fastpath function call' AND now() - state_change > '0.5 s'}) });
+			WHERE state = 'fastpath function call' AND wait_event_type = 'Extension'}) });
 	$writer->run("$withdraw; SELECT lo_put(4711, 0, 'new'); COMMIT");
 	$reader->finish;
 	is(PostgreSQL::Test::Utils::slurp_file($file) . ' ' . $reader->run($balances)->{out},

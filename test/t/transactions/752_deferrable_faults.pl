@@ -5,6 +5,7 @@ use strict;
 use warnings;
 
 use MgCluster;
+use MgDeferrable;
 use Test::More;
 
 my $c = MgCluster->new(nodes => 3, fixed_leader => 1, setup => <<'SQL');
@@ -33,8 +34,8 @@ sub start_writer_and_report
 	$c->settle;
 	$report->run("$begin READ ONLY DEFERRABLE");
 	$report->start($balances);
-	$c->wait_sql(2, "SELECT state = 'active' AND now() - query_start > '0.5 s'
-		FROM pg_stat_activity WHERE pid = $pid");
+	MgDeferrable::keeps_waiting($c, 2, "pid = $pid", sub { $report->finished })
+	  or BAIL_OUT('the report does not wait');
 	return $writer;
 }
 

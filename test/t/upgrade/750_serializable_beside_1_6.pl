@@ -10,7 +10,7 @@ use MgRelease;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $c = MgRelease->new('1.6')->cluster(nodes => 3, setup => <<'SQL');
+my $c = MgRelease->new('1.6')->cluster(nodes => 3, calm => 1, setup => <<'SQL');
 CREATE TABLE orders (customer int);
 CREATE INDEX ON orders (customer);
 CREATE TABLE ticks (n int);

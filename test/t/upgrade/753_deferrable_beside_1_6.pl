@@ -10,7 +10,7 @@ use MgRelease;
 use Test::More;
 
 my $old = MgRelease->new('1.6');
-my $c = $old->cluster(nodes => 3, setup => <<'SQL');
+my $c = $old->cluster(nodes => 3, calm => 1, setup => <<'SQL');
 CREATE TABLE account (id int PRIMARY KEY, v int);
 INSERT INTO account VALUES (1, 0), (2, 0);
 SQL
