@@ -22,9 +22,14 @@ my $c = $old->cluster(nodes => 3, calm => 1, setup => 'CREATE TABLE t (id serial
 my $insert = 'INSERT INTO t DEFAULT VALUES';
 my $spare = PostgreSQL::Test::Utils::tempdir();
 
-sub log_dir { return $c->node($_[0])->data_dir . '/pgsql_tmp.mgrepl'; }
+sub log_dir { my ($i) = @_; return $c->node($i)->data_dir . '/pgsql_tmp.mgrepl'; }
 
-sub is_upgrading { return -e $c->node($_[0])->data_dir . '/pg_stat/mgrepl.upgrading'; }
+sub is_upgrading
+{
+	my ($i) = @_;
+
+	return -e $c->node($i)->data_dir . '/pg_stat/mgrepl.upgrading';
+}
 
 sub upgrade
 {
