@@ -39,13 +39,13 @@ sub hits_are
 sub commit_unaware
 {
 	my ($first, $second) = @_;
+	my $is_ordered = 'SELECT count(*) FROM mgrepl.activity WHERE seqno > 0 AND pid = ' . $two->pid;
 
 	must($two, "BEGIN; $second");
 	$c->pause_appliers(2);
 	must($one, $first);
-	my $seqno = $c->status(1, 'delivered');
 	$two->start('COMMIT');
-	MgCluster::wait_for('the second writeset', sub { $c->status(1, 'delivered') > $seqno });
+	MgCluster::wait_for('the second writeset', sub { $two->finished || $c->sql(2, $is_ordered) });
 	$c->resume(2);
 	return outcome($two->finish);
 }

@@ -34,13 +34,14 @@ sub upgrade
 sub delete_beside_insertion
 {
 	my $deleter = $c->session(2);
+	my $pid = $deleter->pid;
+	my $is_ordered = "SELECT count(*) FROM mgrepl.activity WHERE seqno > 0 AND pid = $pid";
 
 	must($deleter, 'BEGIN; DELETE FROM bag WHERE v = 2');
 	$c->pause_appliers(2);
 	$c->sql(3, 'INSERT INTO bag VALUES (2)');
-	my $seqno = $c->status(3, 'delivered');
 	$deleter->start('COMMIT');
-	MgCluster::wait_for('the deletion', sub { $c->status(3, 'delivered') > $seqno });
+	MgCluster::wait_for('the deletion', sub { $deleter->finished || $c->sql(2, $is_ordered) });
 	$c->resume(2);
 	my $got = outcome($deleter->finish);
 	$deleter->quit;
