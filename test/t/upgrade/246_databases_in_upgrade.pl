@@ -1,5 +1,6 @@
 # A cluster of release 1.2 is upgraded with a full stop and then replicates further databases.
-# Release 1.2 does not run with such data.
+# Release 1.2 does not run with such data.  The update to 1.7 comes last, because its formats
+# replace those for further databases.
 
 use strict;
 use warnings;
@@ -49,7 +50,7 @@ $c->kill_node($c->all);
 $c->node($_)->append_conf('postgresql.conf', "mgrepl.databases = '*'\n") for $c->all;
 MgRelease::upgrade($c, $c->all);
 $c->wait_synced($_) for $c->all;
-$c->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for $c->all;
+$c->sql($_, q{ALTER EXTENSION mgrepl UPDATE TO '1.6'}) for $c->all;
 my $clients = MgRoaming->start($c, clients => 2);
 in(2, 'crm', q{INSERT INTO t VALUES ('late')});
 MgCluster::wait_for('a writeset', \&formats);
@@ -84,5 +85,15 @@ MgRelease::upgrade($c, 3);
 $c->wait_synced(3);
 $c->settle;
 all_write('second', 'n1,n2,n3', 'the node returns with the current release');
+
+# ---- the formats of 1.7 ----
+$c->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for $c->all;
+is($c->sql($_, q{SELECT roname FROM pg_replication_origin WHERE roname ^@ 'mgrepl_format_'}),
+	'mgrepl_format_4', "the update replaces the data format of node $_") for $c->all;
+MgCluster::wait_for('a writeset of version 3',
+	sub { in(1, 'second', 'UPDATE t SET v = v'); formats() =~ /3/ });
+in(1, 'second', 'DELETE FROM t');
+$c->settle;
+all_write('second', 'n1,n2,n3', 'a further database after the completed upgrade');
 
 done_testing();
