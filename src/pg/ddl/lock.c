@@ -366,7 +366,10 @@ wait_for_parent(RangeVar *parent, LOCKMODE mode)
 	wait_for_users(get_default_partition_oid(relid), AccessExclusiveLock, true);
 }
 
-/* Who refers to the partition is looked at. */
+/*
+ * The foreign keys that the partition has inherited become its own, so the referenced tables get
+ * triggers.  The tables that reference the partition are checked.
+ */
 static void
 wait_for_detach(PartitionCmd *cmd, bool finalize)
 {
@@ -374,9 +377,14 @@ wait_for_detach(PartitionCmd *cmd, bool finalize)
 	ListCell   *lc;
 
 	wait_for(cmd->name, cmd->concurrent ? ShareUpdateExclusiveLock : AccessExclusiveLock);
-	if (!finalize && OidIsValid(relid) && MgIsOwner(relid, GetUserId()))
-		foreach(lc, mgrepl_ddl_partners(relid, DDL_PARTNERS_ALL))
-			wait_for_relid(lfirst_oid(lc), ShareLock, false);
+	if (!is_own(relid))
+		return;
+	if (!cmd->concurrent)
+		wait_for_related(relid, list_difference_oid(mgrepl_ddl_partners(relid, DDL_PARTNERS_ALL),
+													mgrepl_ddl_partners(relid, DDL_PARTNERS_OWN)),
+						 ShareRowExclusiveLock);
+	foreach(lc, finalize ? NIL : mgrepl_ddl_partners(relid, DDL_PARTNERS_ALL))
+		wait_for_relid(lfirst_oid(lc), ShareLock, false);
 }
 
 /* The partition gets the foreign keys of its parent. */
@@ -384,12 +392,10 @@ static void
 wait_for_partners(RangeVar *parent)
 {
 	Oid			relid = RangeVarGetRelid(parent, NoLock, true);
-	ListCell   *lc;
 
-	if (!mgrepl_is_transparent() || !OidIsValid(relid) || !MgIsOwner(relid, GetUserId()))
-		return;
-	foreach(lc, mgrepl_ddl_partners(relid, DDL_PARTNERS_ALL))
-		wait_for_relid(lfirst_oid(lc), ShareRowExclusiveLock, true);
+	if (mgrepl_is_transparent() && is_own(relid))
+		wait_for_related(relid, mgrepl_ddl_partners(relid, DDL_PARTNERS_ALL),
+						 ShareRowExclusiveLock);
 }
 
 /* Does PostgreSQL lock only the named table exclusively, so that its descendants remain readable? */

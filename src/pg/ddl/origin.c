@@ -67,6 +67,7 @@
 #include "pg/ddl/statements.h"
 #include "pg/lock/held_locks.h"
 #include "pg/lock/strong_locks.h"
+#include "pg/lock/table_locks.h"
 #include "pg/node/error.h"
 #include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
@@ -559,6 +560,9 @@ snapshot_for(Node *parsetree)
  */
 static bool found_circle;
 
+/* The lock that has ended the last try, or an invalid "relid"; see mgrepl_table_lock_refused. */
+static MgTableLock refused_lock;
+
 /*
  * Does it as a subtransaction.  With `ms` that waits no longer than so for a lock; false: it was
  * rolled back because some lock was not to be had in that time.  0: for as long as it takes.
@@ -575,7 +579,7 @@ try_to(void (*what) (void *arg), void *arg, int ms)
 	found_circle = ms > 0 && !again && error->sqlerrcode == ERRCODE_T_R_DEADLOCK_DETECTED;
 	if (!found_circle &&
 		(ms == 0 || error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE ||
-		 mgrepl_ddl_elapsed_ms(start) < ms))
+		 (mgrepl_ddl_elapsed_ms(start) < ms && !OidIsValid(refused_lock.relid))))
 		mgrepl_rethrow(error);
 	FreeErrorData(error);
 	return false;
@@ -601,10 +605,27 @@ run_and_capture(void *arg)
 	PopActiveSnapshot();
 }
 
+/* The same for a statement that can release its reservation and start again. */
+static void
+run_restartable(void *arg)
+{
+	mgrepl_table_lock_refused = &refused_lock;
+	PG_TRY();
+	{
+		run_and_capture(arg);
+	}
+	PG_FINALLY();
+	{
+		mgrepl_table_lock_refused = NULL;
+	}
+	PG_END_TRY();
+}
+
 static bool
 try_to_run(const DdlCall *call, const DdlPlan *plan, const char *sql, bool briefly)
 {
-	if (!try_to(run_and_capture, &(Run) {call, plan, sql}, briefly ? call->lock_wait_ms : 0))
+	if (!try_to(briefly ? run_restartable : run_and_capture, &(Run) {call, plan, sql},
+				briefly ? call->lock_wait_ms : 0))
 		return false;
 	if (IsA(call->pstmt->utilityStmt, DropStmt))
 		mgrepl_table_counts_dropped();
@@ -612,15 +633,25 @@ try_to_run(const DdlCall *call, const DdlPlan *plan, const char *sql, bool brief
 }
 
 static void
-wait_for_tables_once(void *parsetree)
+wait_for_tables_once(void *arg)
 {
+	const DdlCall *call = arg;
+	Node	   *parsetree = call->pstmt->utilityStmt;
+	ListCell   *cell;
+
 	mgrepl_ddl_wait_for_tables(mgrepl_ddl_statement_type(parsetree), parsetree);
+	foreach(cell, call->late_locks)
+	{
+		const MgTableLock *lock = lfirst(cell);
+
+		mgrepl_table_lock_for_ddl(list_make1_oid(lock->relid), lock->mode);
+	}
 }
 
 static void
-wait_for_tables(void *parsetree)
+wait_for_tables(void *call)
 {
-	look_without_locks(wait_for_tables_once, parsetree);
+	look_without_locks(wait_for_tables_once, call);
 }
 
 /*
@@ -667,7 +698,7 @@ plan_and_lock(const DdlCall *call, DdlPlan *plan)
 {
 	DdlQueue	queue = {
 		call->pstmt->utilityStmt, call->series && !mgrepl_ddl_later_step, call->locks_mark,
-		wait_for_tables
+		wait_for_tables, unconstify(DdlCall *, call)
 	};
 
 	for (int i = 0; i < REPLANS_MAX; i++)
@@ -680,7 +711,7 @@ plan_and_lock(const DdlCall *call, DdlPlan *plan)
 			mgrepl_ddl_queue(&queue, plan);
 		else
 		{
-			wait_for_tables(call->pstmt->utilityStmt);
+			wait_for_tables(queue.arg);
 			mgrepl_ddl_wait_for_snapshots(call->pstmt->utilityStmt);
 			mgrepl_ddl_lock_keys(plan, call->series);
 		}
@@ -770,7 +801,7 @@ reserve_and_run(const DdlCall *given, const DdlCall *call, DdlPlan *plan, const 
 	MG_ASSERT(plan->what == DDL_REPLICATED && plan->n_keys > 0);
 
 	/* Who has come to a table while this session waited for its keys may want one of them now. */
-	if (!try_to(wait_for_tables, parsetree,
+	if (!try_to(wait_for_tables, unconstify(DdlCall *, call),
 				mgrepl_reservation_for_statement() ? 0 : call->lock_wait_ms))
 	{
 		mgrepl_ddl_unlock_keys(plan, call->series);
@@ -847,6 +878,30 @@ choose_statement(DdlCall *one, const DdlCall *given)
 	}
 }
 
+/*
+ * Adds the lock that has ended the last try, if any, to those that the next try waits for before it
+ * reserves its keys.  Returns true if it is a new one, so that the next try needs no pause.
+ */
+static bool
+note_refused_lock(DdlCall *call)
+{
+	MgTableLock lock = refused_lock;
+	ListCell   *cell;
+
+	if (!OidIsValid(lock.relid))
+		return false;
+	refused_lock.relid = InvalidOid;
+	foreach(cell, call->late_locks)
+	{
+		const MgTableLock *known = lfirst(cell);
+
+		if (known->relid == lock.relid && known->mode == lock.mode)
+			return false;
+	}
+	call->late_locks = lappend(call->late_locks, memcpy(palloc(sizeof(lock)), &lock, sizeof(lock)));
+	return true;
+}
+
 static void
 run_replicated(const DdlCall *given, DdlPlan *plan)
 {
@@ -862,6 +917,8 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 	Try			outcome = TRY_CHANGED;
 
 	found_circle = false;
+	refused_lock.relid = InvalidOid;
+	one.late_locks = NIL;
 	one.lock_wait_ms = mgrepl_ddl_lock_wait_ms(0, 0, false);
 	one.strings = mgrepl_ddl_strings_of(sql, parsetree);
 	one.granted = relations_granted(parsetree);
@@ -887,7 +944,9 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 	(void) GetTopTransactionId();
 	while (outcome != TRY_DONE)
 	{
-		if (outcome == TRY_LOCKED || outcome == TRY_CROWDED)
+		if (note_refused_lock(&one))
+			CHECK_FOR_INTERRUPTS();
+		else if (outcome == TRY_LOCKED || outcome == TRY_CROWDED)
 		{
 			pause_between_tries(start, pause);
 			pause = Min(2 * pause, PAUSE_MAX_MS);

@@ -150,7 +150,7 @@ lock_next(void *arg)
 	const Tables *tables = arg;
 
 	if (!OidIsValid(tables->next))
-		tables->queue->lock_named(tables->queue->parsetree);
+		tables->queue->lock_named(tables->queue->arg);
 	else if (list_member_oid(tables->plan->renamed, tables->next))
 		mgrepl_ddl_wait_for_row_lockers(tables->next);
 	else

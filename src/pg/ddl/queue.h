@@ -18,7 +18,8 @@ typedef struct DdlQueue
 	Node	   *parsetree;
 	bool		series;			/* more statements may follow in this transaction */
 	uint32		locks_mark;		/* mgrepl_held_locks_mark() at the statement's start */
-	void		(*lock_named) (void *parsetree);	/* the tables that PostgreSQL will lock */
+	void		(*lock_named) (void *arg);	/* the tables that PostgreSQL will lock */
+	void	   *arg;
 } DdlQueue;
 
 /*

@@ -27,6 +27,7 @@
 #include "pg/lock/strong_locks.h"
 #include "pg/lock/table_locks.h"
 #include "pg/node/donor.h"
+#include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/relation_locks.h"
 #include "pg/submit/reservation.h"
@@ -42,6 +43,7 @@ StaticAssertDecl(MG_LOCK_ACCESS_SHARE == AccessShareLock && MG_LOCK_SHARE == Sha
 				 "the core numbers lock modes as PostgreSQL does");
 
 MgTableLocking mgrepl_table_locking = MG_TABLES_ORDINARY;
+MgTableLock *mgrepl_table_lock_refused = NULL;
 
 /* Only a relation that this transaction has changed can be opened safely without a lock. */
 static bool
@@ -135,18 +137,41 @@ mgrepl_table_lock_for_ddl(const List *relids, LOCKMODE mode)
 
 /* ---- before each local lock ---- */
 
+/* Does this transaction's reservation keep the table's writers on other nodes from committing? */
+static bool
+stops_writers(Oid relid)
+{
+	uint32		n;
+	mg_key	   *keys = mgrepl_tree_keys_of_writer(relid, &n);
+	bool		stops = false;
+
+	keys[n++] = mg_key_make(mgrepl_key_hash_database(), MG_KEY_KEY_SHARE);
+	while (n > 0 && !stops)
+		stops = mgrepl_reservation_has(mg_key_make(keys[--n], MG_KEY_UPDATE));
+	pfree(keys);
+	return stops;
+}
+
 /* On a node that serves no clients, the statement is either a dirty read or about to be refused. */
 static void
 request(Oid relid, uint64 key, LOCKMODE mode)
 {
+	bool		wait = mgrepl_table_locking != MG_TABLES_NOWAIT;
+	bool		restarts = wait && mode >= ShareLock && mgrepl_table_lock_refused != NULL &&
+		stops_writers(relid);
+
 	if (mode <= RowExclusiveLock &&
 		(!mgrepl_node_takes_work() || (mode == AccessShareLock && mgrepl_dirty_reads)))
 		mgrepl_hold_table_if_free(key, (mg_lock_mode) mode);
-	else if (!mgrepl_hold_lock(MG_LOCK_TABLE, key, (mg_lock_mode) mode,
-							   mgrepl_table_locking != MG_TABLES_NOWAIT))
+	else if (!mgrepl_hold_lock(MG_LOCK_TABLE, key, (mg_lock_mode) mode, wait && !restarts))
+	{
+		if (restarts)
+			*mgrepl_table_lock_refused = (MgTableLock) {relid, mode};
 		ereport(ERROR,
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
-				 errmsg("could not obtain lock on relation \"%s\"", get_rel_name(relid))));
+				 errmsg("could not obtain lock on relation \"%s\"", get_rel_name(relid)),
+				 restarts ? mgrepl_errfinal() : 0));
+	}
 }
 
 /* The key is made of the table's name, which an earlier holder may have changed. */

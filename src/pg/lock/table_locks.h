@@ -37,6 +37,19 @@ typedef enum MgTableLocking
 /* The ProcessUtility hook restores this at the end of each statement. */
 extern MgTableLocking mgrepl_table_locking;
 
+typedef struct MgTableLock
+{
+	Oid			relid;
+	LOCKMODE	mode;
+} MgTableLock;
+
+/*
+ * Set while DDL runs that can release its reservation and start again.  Such a statement does not
+ * wait for a table whose writers the reservation stops, because their COMMIT would wait for it in
+ * turn.  It stores the lock here instead, and raises a final ERROR 55P03.
+ */
+extern MgTableLock *mgrepl_table_lock_refused;
+
 /* Call this before a session's first lock on a table.  Further calls do nothing. */
 extern void mgrepl_table_locks_start_session(void);
 

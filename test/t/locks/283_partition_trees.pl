@@ -165,11 +165,14 @@ must($_, 'ROLLBACK') for $open, $one;
 must($one, 'CREATE TABLE target3 (LIKE target INCLUDING CONSTRAINTS)');
 my $waits = 'SELECT count(*) FROM (SELECT pid, granted FROM mgrepl.locks
 	UNION SELECT pid, granted FROM pg_locks) l WHERE NOT granted AND pid = ' . $one->pid;
+must($one, q{SET deadlock_timeout = '1h'});
 for my $node ($c->all)
 {
 	my $writer = $c->session($node);
 	my $referenced = 'UPDATE target1 SET id = id';
 
+	# If the two should wait for each other, the writer finds the deadlock first.
+	must($writer, q{SET deadlock_timeout = '10ms'});
 	for (
 		[ $referenced,  $attach ],
 		[ $referenced,  'ALTER TABLE source DETACH PARTITION source4' ],
@@ -188,6 +191,7 @@ for my $node ($c->all)
 	}
 	$writer->quit;
 }
+must($one, 'RESET deadlock_timeout');
 
 must($one, 'ALTER TABLE source ADD id int, ADD UNIQUE (k, id)');
 must($one, 'CREATE TABLE chained (k int, id int, FOREIGN KEY (k, id) REFERENCES source (k, id))');
