@@ -21,13 +21,15 @@ CREATE TABLE w2 (id int PRIMARY KEY, v int);
 CREATE TABLE w3 (id int PRIMARY KEY, v int);
 });
 
-# Starts a statement on node 1 and returns when it waits for something.
+my ($holder, $first, $second) = map { $c->session(1) } 1 .. 3;
+
+# Starts a statement on node 1 and returns when it waits for a lock of $blocker, or else of $holder.
 sub start_waiting
 {
-	my ($s, $sql) = @_;
-	my $pid = $s->pid;
+	my ($s, $sql, $blocker) = @_;
+	my ($pid, $blocker_pid) = map { $_->pid } $s, $blocker // $holder;
 	$s->start($sql);
-	$c->wait_sql(1, "SELECT count(*) FROM pg_stat_activity WHERE pid = $pid AND state = 'active' AND wait_event IS NOT NULL", 1);
+	$c->wait_sql(1, "SELECT $blocker_pid = ANY (pg_blocking_pids($pid))");
 	return;
 }
 
@@ -49,7 +51,6 @@ sub ended
 }
 
 # ---- IF [NOT] EXISTS beside a statement that is not committed: as on one server, nothing happens ----
-my ($holder, $first, $second) = map { $c->session(1) } 1 .. 3;
 $holder->run('BEGIN; LOCK TABLE gone IN ACCESS SHARE MODE');
 start_waiting($first, 'DROP TABLE gone');
 ended($second->run('CREATE TABLE IF NOT EXISTS gone (id int PRIMARY KEY, again int)'), 'a table that is being dropped exists');
@@ -350,7 +351,7 @@ ALTER TABLE large ADD CONSTRAINT looked_at CHECK (is_looked_at(v)) NOT VALID});
 	$holder->run('BEGIN; INSERT INTO copied VALUES (1)');
 	start_waiting($first, 'REINDEX TABLE CONCURRENTLY copied');
 	$c->wait_sql(1, q{SELECT count(*) FROM pg_locks WHERE relation = 'copied'::regclass AND mode = 'ShareUpdateExclusiveLock' AND granted}, 1);
-	start_waiting($second, 'CREATE TABLE copy (LIKE copied INCLUDING ALL)');
+	start_waiting($second, 'CREATE TABLE copy (LIKE copied INCLUDING ALL)', $first);
 	$holder->run('COMMIT');
 	my @ends = map { my $r = $_->finish; $r->{ok} ? 'done' : $r->{sqlstate} } $first, $second;
 	like("@ends", qr/^(?:done (?:done|40P01)|40P01 done)$/, 'neither waits for ever');
@@ -392,9 +393,13 @@ ALTER TABLE large ADD CONSTRAINT looked_at CHECK (is_looked_at(v)) NOT VALID});
 	}
 	ended($first->run("$limit; BEGIN; TRUNCATE stage2"), 'another session of its node has one, too');
 	ended($holder->run('CREATE INDEX ON stage1 (o)'), 'it goes on with an index');
-	start_waiting($first, 'CREATE INDEX ON stage2 (o); CREATE SCHEMA staged');
-	ended($holder->run('CREATE TYPE staged AS ENUM (); COMMIT'), 'and with a type, while the other one waits to go on');
-	ended($first->finish, 'one behind the other');
+
+	# Optimistic migrations of one node run one behind the other, and transparent ones side by side.
+	my $more = 'CREATE INDEX ON stage2 (o); CREATE SCHEMA staged';
+	my $beside = $c->is_transparent ? $first->run($more) : undef;
+	start_waiting($first, $more) if !$beside;
+	ended($holder->run('CREATE TYPE staged AS ENUM (); COMMIT'), 'and with a type, while the other one is open');
+	ended($beside // $first->finish, 'the other one goes on with an index and a schema');
 	ended($first->run('COMMIT; RESET statement_timeout'), 'and neither is the victim of a deadlock');
 	$holder->run('RESET statement_timeout');
 	$c->settle;

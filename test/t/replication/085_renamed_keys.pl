@@ -355,7 +355,7 @@ is($c->sql($_, q{SET enable_seqscan = off; SELECT count(*) FROM cased WHERE lowe
 # Two sessions drop it.  The second has seen it valid, so it has not waited for the writers yet.
 {
 	my ($first, $second, $holds, $s1) = map { $c->session($_) } 2, 2, 2, 1;
-	my @waits = map { 'SELECT wait_event IS NOT NULL AND state = $$active$$ FROM pg_stat_activity WHERE pid = ' . $_->pid } $first, $second;
+	my @waits = map { 'SELECT wait_event = $$userlock$$ FROM pg_stat_activity WHERE pid = ' . $_->pid } $first, $second;
 
 	$c->sql(1, 'CREATE UNIQUE INDEX names ON unnamed (id)');
 	$c->settle;
