@@ -297,5 +297,6 @@ mgrepl_row_names_lock(const List *relids)
 	ListCell   *cell;
 
 	foreach(cell, relids)
-		LockRelationOid(lfirst_oid(cell), ExclusiveLock);
+		if (!CheckRelationOidLockedByMe(lfirst_oid(cell), AccessExclusiveLock, false))
+			LockRelationOid(lfirst_oid(cell), ExclusiveLock);
 }
