@@ -27,7 +27,7 @@ typedef struct DdlCall
 	bool		step;			/* of a statement that takes several transactions */
 	bool		strings;		/* standard_conforming_strings when it was parsed */
 	List	   *granted;		/* relations (OIDs) that GRANT or REVOKE has named when it was said */
-	List	   *late_locks;		/* MgTableLock: those that earlier tries found busy */
+	List	   *late_locks;		/* MgTableLock: unforeseen ones that earlier tries requested */
 	uint32		locks_mark;		/* mgrepl_held_locks_mark() at its start */
 	int			lock_wait_ms;	/* how long it waits for a lock while it has reserved keys */
 } DdlCall;

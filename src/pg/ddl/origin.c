@@ -560,8 +560,8 @@ snapshot_for(Node *parsetree)
  */
 static bool found_circle;
 
-/* The lock that has ended the last try, or an invalid "relid"; see mgrepl_table_lock_refused. */
-static MgTableLock refused_lock;
+/* The unforeseen table locks of the last try; see mgrepl_table_requests. */
+static MgTableRequests requests;
 
 /*
  * Does it as a subtransaction.  With `ms` that waits no longer than so for a lock; false: it was
@@ -579,7 +579,7 @@ try_to(void (*what) (void *arg), void *arg, int ms)
 	found_circle = ms > 0 && !again && error->sqlerrcode == ERRCODE_T_R_DEADLOCK_DETECTED;
 	if (!found_circle &&
 		(ms == 0 || error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE ||
-		 (mgrepl_ddl_elapsed_ms(start) < ms && !OidIsValid(refused_lock.relid))))
+		 (mgrepl_ddl_elapsed_ms(start) < ms && !requests.refused)))
 		mgrepl_rethrow(error);
 	FreeErrorData(error);
 	return false;
@@ -609,14 +609,15 @@ run_and_capture(void *arg)
 static void
 run_restartable(void *arg)
 {
-	mgrepl_table_lock_refused = &refused_lock;
+	requests = (MgTableRequests) {0};
+	mgrepl_table_requests = &requests;
 	PG_TRY();
 	{
 		run_and_capture(arg);
 	}
 	PG_FINALLY();
 	{
-		mgrepl_table_lock_refused = NULL;
+		mgrepl_table_requests = NULL;
 	}
 	PG_END_TRY();
 }
@@ -878,28 +879,39 @@ choose_statement(DdlCall *one, const DdlCall *given)
 	}
 }
 
-/*
- * Adds the lock that has ended the last try, if any, to those that the next try waits for before it
- * reserves its keys.  Returns true if it is a new one, so that the next try needs no pause.
- */
 static bool
-note_refused_lock(DdlCall *call)
+is_listed(const List *locks, const MgTableLock *lock)
 {
-	MgTableLock lock = refused_lock;
 	ListCell   *cell;
 
-	if (!OidIsValid(lock.relid))
-		return false;
-	refused_lock.relid = InvalidOid;
-	foreach(cell, call->late_locks)
+	foreach(cell, locks)
 	{
-		const MgTableLock *known = lfirst(cell);
+		const MgTableLock *listed = lfirst(cell);
 
-		if (known->relid == lock.relid && known->mode == lock.mode)
-			return false;
+		if (listed->relid == lock->relid && listed->mode == lock->mode)
+			return true;
 	}
-	call->late_locks = lappend(call->late_locks, memcpy(palloc(sizeof(lock)), &lock, sizeof(lock)));
-	return true;
+	return false;
+}
+
+/*
+ * If a busy table has ended the last try, the next one takes all of that try's locks before it
+ * reserves its keys.  To take only the busy one would change PostgreSQL's order, and could cause a
+ * deadlock.  Returns true if a lock is new, so that the next try needs no pause.
+ */
+static bool
+note_late_locks(DdlCall *call)
+{
+	int			n_before = list_length(call->late_locks);
+	ListCell   *cell;
+
+	if (!requests.refused)
+		return false;
+	foreach(cell, requests.locks)
+		if (!is_listed(call->late_locks, lfirst(cell)))
+			call->late_locks = lappend(call->late_locks, lfirst(cell));
+	requests = (MgTableRequests) {0};
+	return list_length(call->late_locks) > n_before;
 }
 
 static void
@@ -917,7 +929,7 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 	Try			outcome = TRY_CHANGED;
 
 	found_circle = false;
-	refused_lock.relid = InvalidOid;
+	requests.refused = false;
 	one.late_locks = NIL;
 	one.lock_wait_ms = mgrepl_ddl_lock_wait_ms(0, 0, false);
 	one.strings = mgrepl_ddl_strings_of(sql, parsetree);
@@ -944,7 +956,7 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 	(void) GetTopTransactionId();
 	while (outcome != TRY_DONE)
 	{
-		if (note_refused_lock(&one))
+		if (note_late_locks(&one))
 			CHECK_FOR_INTERRUPTS();
 		else if (outcome == TRY_LOCKED || outcome == TRY_CROWDED)
 		{

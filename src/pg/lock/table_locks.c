@@ -19,6 +19,7 @@
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
@@ -43,7 +44,7 @@ StaticAssertDecl(MG_LOCK_ACCESS_SHARE == AccessShareLock && MG_LOCK_SHARE == Sha
 				 "the core numbers lock modes as PostgreSQL does");
 
 MgTableLocking mgrepl_table_locking = MG_TABLES_ORDINARY;
-MgTableLock *mgrepl_table_lock_refused = NULL;
+MgTableRequests *mgrepl_table_requests = NULL;
 
 /* Only a relation that this transaction has changed can be opened safely without a lock. */
 static bool
@@ -152,21 +153,36 @@ stops_writers(Oid relid)
 	return stops;
 }
 
+static void
+list_request(Oid relid, LOCKMODE mode)
+{
+	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
+	MgTableLock *lock = palloc(sizeof(*lock));
+
+	*lock = (MgTableLock) {relid, mode};
+	mgrepl_table_requests->locks = lappend(mgrepl_table_requests->locks, lock);
+	MemoryContextSwitchTo(caller);
+}
+
 /* On a node that serves no clients, the statement is either a dirty read or about to be refused. */
 static void
 request(Oid relid, uint64 key, LOCKMODE mode)
 {
 	bool		wait = mgrepl_table_locking != MG_TABLES_NOWAIT;
-	bool		restarts = wait && mode >= ShareLock && mgrepl_table_lock_refused != NULL &&
-		stops_writers(relid);
+	bool		restarts = false;
 
+	if (wait && mode >= ShareLock && mgrepl_table_requests != NULL)
+	{
+		list_request(relid, mode);
+		restarts = stops_writers(relid);
+	}
 	if (mode <= RowExclusiveLock &&
 		(!mgrepl_node_takes_work() || (mode == AccessShareLock && mgrepl_dirty_reads)))
 		mgrepl_hold_table_if_free(key, (mg_lock_mode) mode);
 	else if (!mgrepl_hold_lock(MG_LOCK_TABLE, key, (mg_lock_mode) mode, wait && !restarts))
 	{
 		if (restarts)
-			*mgrepl_table_lock_refused = (MgTableLock) {relid, mode};
+			mgrepl_table_requests->refused = true;
 		ereport(ERROR,
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 				 errmsg("could not obtain lock on relation \"%s\"", get_rel_name(relid)),

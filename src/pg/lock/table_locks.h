@@ -43,12 +43,18 @@ typedef struct MgTableLock
 	LOCKMODE	mode;
 } MgTableLock;
 
+typedef struct MgTableRequests
+{
+	List	   *locks;			/* MgTableLock, in order; in TopTransactionContext */
+	bool		refused;		/* the last one was busy, and has ended the statement */
+} MgTableRequests;
+
 /*
- * Set while DDL runs that can release its reservation and start again.  Such a statement does not
- * wait for a table whose writers the reservation stops, because their COMMIT would wait for it in
- * turn.  It stores the lock here instead, and raises a final ERROR 55P03.
+ * Set while DDL runs that can release its reservation and start again.  Its requests for SHARE and
+ * stronger modes are listed here.  It does not wait for a table whose writers the reservation
+ * stops, because their COMMIT would wait for it in turn, but raises a final ERROR 55P03.
  */
-extern MgTableLock *mgrepl_table_lock_refused;
+extern MgTableRequests *mgrepl_table_requests;
 
 /* Call this before a session's first lock on a table.  Further calls do nothing. */
 extern void mgrepl_table_locks_start_session(void);
