@@ -368,20 +368,23 @@ wait_for_parent(RangeVar *parent, LOCKMODE mode)
 
 /*
  * The foreign keys that the partition has inherited become its own, so the referenced tables get
- * triggers.  The tables that reference the partition are checked.
+ * triggers.  PostgreSQL locks those for the owner of the parent, whoever owns the partition.  The
+ * tables that reference the partition are checked.
  */
 static void
-wait_for_detach(PartitionCmd *cmd, bool finalize)
+wait_for_detach(RangeVar *parent_name, PartitionCmd *cmd, bool finalize)
 {
+	Oid			parent = RangeVarGetRelid(parent_name, NoLock, true);
 	Oid			relid = RangeVarGetRelid(cmd->name, NoLock, true);
 	ListCell   *lc;
 
 	wait_for(cmd->name, cmd->concurrent ? ShareUpdateExclusiveLock : AccessExclusiveLock);
-	if (!is_own(relid))
+	if (!is_own(parent) || !get_rel_relispartition(relid) ||
+		get_partition_parent(relid, true) != parent)
 		return;
 	if (!cmd->concurrent)
-		wait_for_related(relid, list_difference_oid(mgrepl_ddl_partners(relid, DDL_PARTNERS_ALL),
-													mgrepl_ddl_partners(relid, DDL_PARTNERS_OWN)),
+		wait_for_related(parent, list_difference_oid(mgrepl_ddl_partners(relid, DDL_PARTNERS_ALL),
+													 mgrepl_ddl_partners(relid, DDL_PARTNERS_OWN)),
 						 ShareRowExclusiveLock);
 	foreach(lc, finalize ? NIL : mgrepl_ddl_partners(relid, DDL_PARTNERS_ALL))
 		wait_for_relid(lfirst_oid(lc), ShareLock, false);
@@ -461,7 +464,8 @@ wait_for_alter_table(AlterTableStmt *stmt)
 				wait_for_partners(stmt->relation);
 		}
 		else if (cmd->subtype == AT_DetachPartition || cmd->subtype == AT_DetachPartitionFinalize)
-			wait_for_detach(castNode(PartitionCmd, cmd->def), cmd->subtype == AT_DetachPartitionFinalize);
+			wait_for_detach(stmt->relation, castNode(PartitionCmd, cmd->def),
+							cmd->subtype == AT_DetachPartitionFinalize);
 		else if (cmd->subtype != AT_ValidateConstraint && mgrepl_is_transparent())
 		{
 			Oid			relid = RangeVarGetRelid(stmt->relation, NoLock, true);

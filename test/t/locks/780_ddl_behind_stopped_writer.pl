@@ -38,24 +38,38 @@ CREATE TABLE numbered (target number REFERENCES target);
 SQL
 my $schemas = 0;
 
-# Runs $sql as $role while node 2 has changed a row in target1.
-sub both_commit
+sub waiting_locks
 {
-	my ($role, $sql) = @_;
+	my ($session) = @_;
+	return 'SELECT count(*) FROM mgrepl.locks WHERE NOT granted AND pid = ' . $session->pid;
+}
+
+# Starts $sql as $role while node 2 has changed a row in target1.  Returns true if it waits for
+# that table.  A superuser runs $setup first.
+sub start_behind_writer
+{
+	my ($role, $sql, $setup) = @_;
 	my $schema = 's' . ++$schemas;
-	my $waits  = 'SELECT count(*) FROM mgrepl.locks WHERE NOT granted AND pid = ' . $ddl->pid
-	  . " AND relation = '$schema.target1'::regclass";
-	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	my $waits  = waiting_locks($ddl) . " AND relation = '$schema.target1'::regclass";
 
 	must($_, "SET search_path = $schema") for $admin, $ddl, $writer;
 	must($admin, "BEGIN; CREATE SCHEMA $schema; GRANT ALL ON SCHEMA $schema TO team; $tables COMMIT");
-	must($ddl,    "SET ROLE $role");
+	must($admin, $setup) if $setup;
+	must($ddl,   "SET ROLE $role");
 
 	# A session locks the parent until it has cached the partition's bound.
 	must($writer, $_) for 'UPDATE target1 SET v = 1', 'BEGIN; UPDATE target1 SET v = 2';
 	$ddl->start($sql =~ s/SCHEMA_NAME/$schema/r);
 	MgCluster::wait_for("$sql to wait or end", sub { $ddl->finished || must($admin, $waits) });
-	my $waited = !$ddl->finished;
+	return !$ddl->finished;
+}
+
+sub both_commit
+{
+	my ($role, $sql, $setup) = @_;
+	my $waited = start_behind_writer($role, $sql, $setup);
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+
 	is($writer->run('COMMIT')->{err} . $ddl->finish->{err}, '', "role $role: $sql");
 	return ok($waited, '... has waited for the writer');
 }
@@ -84,6 +98,34 @@ both_commit('team', 'ALTER TABLE source DROP target');
 
 # The locks of a schema's elements are not foreseen, so this statement has to start again.
 both_commit('team', 'CREATE SCHEMA more CREATE TABLE t (a int REFERENCES target)');
+
+# It keeps PostgreSQL's order of locks, so a writer that comes through the parent waits there.
+{
+	my $late  = $c->session(2);
+	my $waits = waiting_locks($late);
+
+	ok(start_behind_writer('team', 'CREATE SCHEMA ordered CREATE TABLE t (a int REFERENCES target)'),
+		'a statement that has started again waits for a partition');
+	$late->start("BEGIN; UPDATE s$schemas.target SET v = 3 WHERE id = 1; COMMIT");
+	$c->wait_sql(2, $waits, 1);
+	is(join('', map { $_->{err} } $writer->run('COMMIT'), $ddl->finish, $late->finish),
+		'', '... and does not deadlock with a later writer of the parent');
+}
+
+# DETACH PARTITION needs the ownership of the parent, and not that of the partition.
+my $detach = 'ALTER TABLE source DETACH PARTITION source1';
+both_commit('team', "BEGIN; CREATE TABLE earlier (); $detach; COMMIT",
+	'ALTER TABLE source1 OWNER TO CURRENT_USER');
+for ([ $detach, '42501' ], [ 'ALTER TABLE own DETACH PARTITION source1', '42P01' ])
+{
+	my ($sql, $sqlstate) = @$_;
+	my $setup = 'ALTER TABLE source OWNER TO CURRENT_USER; REVOKE ALL ON target FROM team;
+		CREATE TABLE own (k int) PARTITION BY LIST (k); ALTER TABLE own OWNER TO team';
+
+	ok(!start_behind_writer('team', $sql, $setup), "a partition's owner does not lock target: $sql");
+	must($writer, 'COMMIT');
+	is($ddl->finish->{sqlstate}, $sqlstate, '... and is refused');
+}
 
 $c->same_content('the nodes are equal');
 done_testing();
