@@ -172,6 +172,46 @@ clear_row_holders(Relation rel, ItemPointer tid, LockTupleMode mode, mg_seqno se
 	return found;
 }
 
+/* If a prepared transaction has updated this row version, sets tid to the next one. */
+static bool
+follow_prepared_update(Relation rel, ItemPointer tid)
+{
+	HeapTupleData tuple = {.t_self = *tid};
+	Buffer		buffer;
+	TransactionId updater = InvalidTransactionId;
+
+	if (rel->rd_tableam != GetHeapamTableAmRoutine() ||
+		!heap_fetch(rel, SnapshotAny, &tuple, &buffer, false))
+		return false;
+	LockBuffer(buffer, BUFFER_LOCK_SHARE);
+	if ((tuple.t_data->t_infomask & HEAP_XMAX_INVALID) == 0 &&
+		!HEAP_XMAX_IS_LOCKED_ONLY(tuple.t_data->t_infomask) &&
+		(tuple.t_data->t_infomask2 & HEAP_KEYS_UPDATED) == 0)
+	{
+		updater = HeapTupleHeaderGetUpdateXid(tuple.t_data);
+		*tid = tuple.t_data->t_ctid;
+	}
+	UnlockReleaseBuffer(buffer);
+	return mgrepl_prepared_is(updater);
+}
+
+/*
+ * FOR KEY SHARE passes an update that keeps the keys, and then locks the newer versions.  There
+ * PostgreSQL waits whatever the wait policy is, so a prepared holder must be found beforehand.
+ */
+static bool
+has_prepared_newer_version(Relation rel, ItemPointerData tid, mg_seqno seqno,
+						   TransactionId *prepared)
+{
+	while (follow_prepared_update(rel, &tid))
+	{
+		CHECK_FOR_INTERRUPTS();
+		if (clear_row_holders(rel, &tid, LockTupleKeyShare, seqno, prepared) == HOLDERS_PREPARED)
+			return true;
+	}
+	return false;
+}
+
 MgLockResult
 mgrepl_lock_result(TM_Result result)
 {
@@ -204,15 +244,19 @@ mgrepl_lock_row(Relation rel, ItemPointerData tid, TupleTableSlot *scratch,
 		TM_FailureData failure;
 		TM_Result	result;
 		TransactionId prepared = InvalidTransactionId;
+		Holders		holders = HOLDERS_PREPARED;
 
-		result = table_tuple_lock(rel, &tid, GetActiveSnapshot(), scratch,
-								  GetCurrentCommandId(false), mode, policy, flags, &failure);
-		ExecClearTuple(scratch);
-
-		if (result != TM_WouldBlock)
-			return mgrepl_lock_result(result);
-		mgrepl_conflict_describe_row(&mgrepl_conflict_obstacle, rel, tid, InvalidOid);
-		switch (clear_row_holders(rel, &tid, mode, seqno, &prepared))
+		if (mode != LockTupleKeyShare || !has_prepared_newer_version(rel, tid, seqno, &prepared))
+		{
+			result = table_tuple_lock(rel, &tid, GetActiveSnapshot(), scratch,
+									  GetCurrentCommandId(false), mode, policy, flags, &failure);
+			ExecClearTuple(scratch);
+			if (result != TM_WouldBlock)
+				return mgrepl_lock_result(result);
+			mgrepl_conflict_describe_row(&mgrepl_conflict_obstacle, rel, tid, InvalidOid);
+			holders = clear_row_holders(rel, &tid, mode, seqno, &prepared);
+		}
+		switch (holders)
 		{
 			case HOLDERS_NONE:
 				policy = LockWaitBlock;
