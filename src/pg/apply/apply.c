@@ -16,6 +16,10 @@
  * the segment, or by the event that has written it (pg/apply/chain.c), and uniqueness is checked at
  * the end of the writeset (pg/apply/index.c).
  *
+ * A lock that the origin took after a row's last change comes after the changes here, too.  Taken
+ * first, FOR UPDATE would mark the change as a key update, and a foreign key check with an older
+ * snapshot would fail.
+ *
  * Columns that arrive with the value that they have here keep the local datum.
  * Then heap_update sees the same bytes, keeps the update HOT, does not toast the
  * value again, and comes to the same lock strength as this file.
@@ -896,25 +900,46 @@ is_row(mg_event_type type)
 		type == MG_EVENT_LOCK;
 }
 
+/* The passes over a segment, in their order */
+typedef enum Pass
+{
+	PASS_NONE = 0,
+	PASS_FIRST_LOCKS = 1 << 0,
+	PASS_CHANGES = 1 << 1,
+	PASS_LAST_LOCKS = 1 << 2
+} Pass;
+
+/* Returns the pass that applies this event of a segment. */
+static Pass
+pass_of(const mg_event *event)
+{
+	if (event->type != MG_EVENT_LOCK)
+		return is_row(event->type) || event->type == MG_EVENT_MESSAGE ? PASS_CHANGES : PASS_NONE;
+	if (event->len >= MG_ROW_HEAD_BYTES &&
+		(event->body[MG_ROW_HEAD_BYTES - 1] & MG_ROW_LOCKED_LAST) != 0)
+		return PASS_LAST_LOCKS;
+	return PASS_FIRST_LOCKS;
+}
+
 /*
  * Names the tables of the segment that begins at `start` and finds its end:
- * the first event that is not part of it.  Sets which kinds of row events it
- * has, as bits 1 << type.
+ * the first event that is not part of it.  Sets the passes that its row events
+ * need.
  */
 static uint64
-survey_segment(const mg_writeset *ws, uint64 start, int *kinds, MgApplyPoint *at)
+survey_segment(const mg_writeset *ws, uint64 start, int *passes, MgApplyPoint *at)
 {
 	uint64		offset = start;
 	uint64		end = start;
 	mg_event	event;
 
-	*kinds = 0;
+	*passes = PASS_NONE;
 	while (mg_writeset_next_event(ws, &offset, &event))
 	{
 		at->type = event.type;
 		at->name = NULL;
 		if (is_row(event.type))
-			*kinds |= 1 << event.type;
+			*passes |= pass_of(&event);
 		else if (event.type == MG_EVENT_RELATION)
 		{
 			MgNaming	naming;
@@ -951,16 +976,16 @@ goes_on(const mg_event *event, uint64 offset, const MgApplyPoint *at)
 		can_be_batched(&next) && mg_load_u32(next.body) == mg_load_u32(event->body);
 }
 
-/* Applies the segment's events of these kinds, which are bits as for survey_segment(). */
+/* Applies the segment's events that belong to this pass. */
 static void
-apply_kinds(int kinds, MgApplyPoint *at)
+apply_pass(Pass pass, MgApplyPoint *at)
 {
 	uint64		offset = at->segment_start;
 	mg_event	event;
 
 	while (offset != at->segment_end && mg_writeset_next_event(at->ws, &offset, &event))
 	{
-		if ((kinds & 1 << event.type) == 0)
+		if (pass_of(&event) != pass)
 			continue;
 		CHECK_FOR_INTERRUPTS();
 		at->type = event.type;
@@ -977,18 +1002,26 @@ apply_kinds(int kinds, MgApplyPoint *at)
 static uint64
 apply_segment(uint64 start, MgApplyPoint *at)
 {
-	int			kinds;
+	int			passes;
 
 	PushActiveSnapshot(GetLatestSnapshot());
 	mgrepl_trx.segments++;
 	at->segment_start = start;
-	at->segment_end = survey_segment(at->ws, start, &kinds, at);
-	if (kinds & 1 << MG_EVENT_LOCK)
-		apply_kinds(1 << MG_EVENT_LOCK, at);
-	apply_kinds(1 << MG_EVENT_INSERT | 1 << MG_EVENT_UPDATE | 1 << MG_EVENT_DELETE | 1 << MG_EVENT_MESSAGE, at);
+	at->segment_end = survey_segment(at->ws, start, &passes, at);
+	if (passes & PASS_FIRST_LOCKS)
+		apply_pass(PASS_FIRST_LOCKS, at);
+	apply_pass(PASS_CHANGES, at);
+	if (passes & PASS_LAST_LOCKS)
+	{
+		/* These locks are for the row versions that the changes have made. */
+		CommandCounterIncrement();
+		PopActiveSnapshot();
+		PushActiveSnapshot(GetLatestSnapshot());
+		apply_pass(PASS_LAST_LOCKS, at);
+	}
 	mgrepl_table_leave();
 	PopActiveSnapshot();
-	if (kinds != 0)
+	if (passes != PASS_NONE)
 		CommandCounterIncrement();
 	return at->segment_end;
 }

@@ -486,6 +486,7 @@ typedef struct MgRowChange
 	mg_key_strength lock;		/* of a row that is locked only, or more than its change may show */
 	bool		moved;			/* deleted here, because it goes to another partition */
 	bool		was_locked;		/* MG_ROW_WAS_LOCKED */
+	bool		locked_last;	/* MG_ROW_LOCKED_LAST */
 	bool		was_own;		/* the transaction wrote the old row */
 	uint64		number;			/* of the new row */
 } MgRowChange;
@@ -499,6 +500,7 @@ put_change(const MgRowChange *change)
 	mg_store_u32((uint8 *) out->data + out->len, change->info->number);
 	out->data[out->len + 4] = (change->old != NULL ? MG_ROW_HAS_OLD : 0) | (change->new != NULL ? MG_ROW_HAS_NEW : 0) |
 		(change->moved ? MG_ROW_MOVED : 0) | (change->was_locked ? MG_ROW_WAS_LOCKED : 0) |
+		(change->locked_last ? MG_ROW_LOCKED_LAST : 0) |
 		(change->was_own && change->info->n_identity == 0 ? MG_ROW_WAS_OWN : 0) | change->lock << MG_ROW_STRENGTH_SHIFT;
 	out->len += MG_ROW_HEAD_BYTES;
 	if (change->old != NULL)
@@ -803,6 +805,10 @@ mgrepl_capture_locked_row(Relation rel, TupleTableSlot *row, mg_key_strength str
 	/* A change of an identical row has the same key, but does not hold this one. */
 	bool		counts_rows = info->n_identity == 0 && mgrepl_xact()->preparing;
 
+	/* Only FOR UPDATE is stronger than a change, so the order of other locks has no effect. */
+	change.locked_last = strength == MG_KEY_UPDATE &&
+		is_own_version(row, ExecFetchSlotHeapTuple(row, false, NULL)) &&
+		table_tuple_satisfies_snapshot(rel, row, SnapshotSelf);
 	if (mgrepl_keys_lock(info->keys, row, ++mgrepl_open.rows, strength) || may_be_undone || opens_table || counts_rows)
 		add_row(MG_EVENT_LOCK, &change, 0, NULL, NULL);
 }

@@ -41,6 +41,7 @@
 #define MG_ROW_HAS_NEW		0x02
 #define MG_ROW_MOVED		0x04	/* of a DELETE: the row is in another partition now */
 #define MG_ROW_WAS_LOCKED	0x04	/* of an UPDATE: the old version is locked FOR UPDATE, which a prepared transaction keeps */
+#define MG_ROW_LOCKED_LAST	0x04	/* of a LOCK: it follows the row's last change */
 #define MG_ROW_CONTINUES	0x08	/* a later event replaces the new version */
 #define MG_ROW_FOLLOWS		0x40	/* it replaces such a version, whose number ends the body as a u32 */
 #define MG_ROW_WAS_OWN		0x80	/* without a key: the same transaction wrote the old version */
