@@ -19,6 +19,7 @@ use warnings;
 use List::Util qw(any);
 use MgPairs::Ddl;
 use MgPairs::Isolation;
+use MgPairs::Keyless;
 use MgPairs::Limit;
 use MgPairs::Rows qw(in_block shape share_values);
 use MgPairs::Runner;
@@ -96,6 +97,15 @@ sub _skips_updated_row
 	  && $expected->{later} eq 'ERROR 40001' && _same($got, $one_server->('holder second'));
 }
 
+# Returns true if one text takes FOR KEY SHARE, and the other can remove or lock an updated row.
+sub _shares_beside_updated_row
+{
+	my ($shape, $sharer, $other) = @_;
+	my $was_updated = $shape->{name} eq 'keyless_updated' ? qr// : qr/ SET .*;.*/s;
+
+	return $sharer =~ /FOR KEY SHARE/ && $other =~ /$was_updated(?:DELETE|FOR UPDATE)/;
+}
+
 my $serializable = 'BEGIN ISOLATION LEVEL SERIALIZABLE';
 
 our @entries = (
@@ -171,6 +181,22 @@ our @entries = (
 		explains => sub {
 			my ($pair, $got, @others) = @_;
 			return $pair->{shape}{name} eq 'overlap' && _waits_then_continues($got, @others);
+		},
+	},
+	{
+		dimensions => ['keyless'],
+		manual => 'any row of that table that has ever been updated',
+		reason => 'An update renames such a row, and the lock must cover names that do not exist yet.',
+		case   => {
+			shape   => shape('keyless_updated'),
+			held    => ['SELECT * FROM t WHERE id = $1 + 1 FOR KEY SHARE'],
+			meeting => in_block('DELETE FROM t WHERE id = $1 + 2') },
+		explains => sub {
+			my ($pair, $got, @others) = @_;
+			my @texts = map { join ';', @{ $pair->{$_} } } qw(held meeting);
+
+			return _waits_then_continues($got, @others)
+			  && any { _shares_beside_updated_row($pair->{shape}, @$_) } \@texts, [ reverse @texts ];
 		},
 	},
 	{

@@ -15,7 +15,7 @@ my @shapes = add_shapes(
 	indexed_composite => { sql => "$MgPairs::Rows::keyed; CREATE INDEX ON t (u, tenant)", by_u => '' });
 
 # The shapes in which no B-tree index starts with id, and those in which one starts with u.
-my $scans_for_id = qr/^(?:composite|keyless|keyless_partitioned|keyless_identical)$/;
+my $scans_for_id = qr/^(?:composite|keyless|keyless_(?:partitioned|identical|updated))$/;
 my $searches_u   = qr/^(?:unique|covering|nulls|nullable|partitioned|triggered|.*indexed.*)$/;
 
 # The shapes in which a proposed row shows all keys that ON CONFLICT searches for.

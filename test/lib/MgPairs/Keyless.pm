@@ -21,7 +21,11 @@ my %parts = (
 		sql  => $table,
 		load => [
 			'DELETE FROM t',
-			'INSERT INTO t (id, u) SELECT $1 + n, $1 + n FROM unnest(ARRAY[1, 1, 2]) n' ] });
+			'INSERT INTO t (id, u) SELECT $1 + n, $1 + n FROM unnest(ARRAY[1, 1, 2]) n' ] },
+	keyless_updated => {
+		sql  => $table,
+		load => [
+			'DELETE FROM t', 'INSERT INTO t (id) VALUES ($1 + 1), ($1 + 2)', 'UPDATE t SET u = id' ] });
 
 my @shapes = add_shapes(map { $_ => { %{ $parts{$_} }, by_id => '', by_u => '' } } keys %parts);
 
