@@ -19,8 +19,10 @@ use Time::HiRes qw(time);
 
 my ($copy_in, $fatal_error) = (4, 7);
 
-# Both systems must read the rows in the same order.
-our $conf = "enable_seqscan = off\nenable_bitmapscan = off\njit = off\ndeadlock_timeout = 200ms\n";
+# Both systems must read the rows in the same order.  Autovacuum would change the plans, on each server
+# at another time.
+our $conf = join '', map { "$_\n" } 'enable_seqscan = off', 'enable_bitmapscan = off', 'jit = off',
+  'deadlock_timeout = 200ms', 'autovacuum = off';
 
 # Each table lock mode => the positions, in this list, of the modes that it conflicts with.
 my @table_modes = map { "${_}Lock" } qw(AccessShare RowShare RowExclusive ShareUpdateExclusive
@@ -151,19 +153,19 @@ sub _requests
 	my (undef, undef, @rows) = split / /, _must($self->{watcher},
 		"WITH l AS (SELECT pid, granted, relation, key, replace(mode, ' ', '') AS mode
 					FROM mgrepl.locks)
-		 SELECT h.key, h.mode, w.mode FROM l w JOIN l h
+		 SELECT h.key, h.mode, w.mode, w.key, w.relation FROM l w JOIN l h
 		   ON w.key = h.key OR (h.key IS NULL AND w.relation IS NOT DISTINCT FROM h.relation)
 		 WHERE w.pid = $waiter AND NOT w.granted AND h.pid = $holder");
 
 	return join ' ', grep {
-		my ($key, @modes) = split /,/;
-		$key ne '' || _table_lock_blocks(@modes);
+		my ($key, $held, $wanted) = split /,/;
+		$key ne '' || _table_lock_blocks($held, $wanted);
 	} @rows;
 }
 
 # Returns true if the session waits for the holder.  A request in the cluster can also wait for an
-# answer of another node.  Each query of mgrepl.locks takes such a round trip too, so a request that
-# outlasts three of them is blocked.
+# answer of another node.  For each query of mgrepl.locks, the leader awaits a later answer of every
+# node.  So the same request is blocked if it outlasts three queries, however slow the nodes are.
 sub _is_blocked
 {
 	my ($self, @sessions) = @_;

@@ -75,7 +75,7 @@ for my $entry (@accepted)
 	  or diag($text // 'The cluster behaves like one server.', "\nThe reason was: $entry->{reason}");
 }
 
-my ($seed, @unlisted, %count) = ($first);
+my ($seed, %count) = ($first);
 while (($count{pairs} // 0) < $pairs)
 {
 	my $pair = MgPairs::generate($seed++);
@@ -94,13 +94,12 @@ while (($count{pairs} // 0) < $pairs)
 
 		next if !defined $text;
 		$count{ $entry ? "accepted: $entry->{manual}" : 'not accepted' }++;
-		push @unlisted, $text if !$entry;
+		diag($text) if !$entry;
 	}
 }
 note("$_: $count{$_}") for sort keys %count;
 cmp_ok($count{waits}, '>=', int($pairs / 10), 'the pairs meet') if !$selected;
-is(scalar @unlisted, 0, "$pairs pairs from seed $first differ only as the manual says")
-  or diag(@unlisted);
+is($count{'not accepted'} // 0, 0, "$pairs pairs from seed $first differ only as the manual says");
 
 $_->disconnect for $reference, $subject;
 $plain->node(1)->stop;
