@@ -1013,7 +1013,11 @@ apply_segment(uint64 start, MgApplyPoint *at)
 	apply_pass(PASS_CHANGES, at);
 	if (passes & PASS_LAST_LOCKS)
 	{
-		/* These locks are for the row versions that the changes have made. */
+		/*
+		 * These locks are for the row versions that the changes have made.  The pass counts as a
+		 * new segment, so that pg/apply/content.c discards the addresses that it has gathered.
+		 */
+		mgrepl_trx.segments++;
 		CommandCounterIncrement();
 		PopActiveSnapshot();
 		PushActiveSnapshot(GetLatestSnapshot());

@@ -16,6 +16,9 @@ my $c = MgCluster->new(
 CREATE TABLE keyed (id int PRIMARY KEY, v int DEFAULT 0);
 CREATE TABLE keyless (id int UNIQUE, v int DEFAULT 0);
 CREATE TABLE child (keyed int REFERENCES keyed, keyless int REFERENCES keyless (id));
+CREATE TABLE sparse (id int UNIQUE, v int);
+INSERT INTO sparse SELECT NULL, generate_series(1, 2000);
+INSERT INTO sparse VALUES (1, 0);
 INSERT INTO keyed SELECT generate_series(1, 50);
 INSERT INTO keyless SELECT generate_series(1, 50)});
 my $writer = $c->session(1);
@@ -78,6 +81,15 @@ for my $table (qw(keyed keyless))
 	is(outcome($holder->run('SELECT 1')), '40001', "$table: the later lock ends FOR KEY SHARE");
 	must($holder, 'ROLLBACK');
 }
+
+# The index does not help to find rows with a NULL, so the applier gathers the addresses of the old
+# rows.  The lock must still find the new version.
+must($checkers[1], 'BEGIN; SELECT FROM sparse WHERE id = 1 FOR KEY SHARE');
+must($writer, 'BEGIN; UPDATE sparse SET v = v + 1 WHERE id = 1 OR v > 1900;
+	SELECT FROM sparse WHERE id = 1 FOR UPDATE; COMMIT');
+$c->settle;
+is(outcome($checkers[1]->run('SELECT 1')), '40001', 'the lock also follows many updates');
+must($checkers[1], 'ROLLBACK');
 
 # An applier locks a referenced row even if the origin has not checked it.  It must not wait for a
 # prepared transaction that holds a newer version of that row.
