@@ -157,7 +157,7 @@ commit_at_seqno(const mg_writeset *ws)
 		mgrepl_applying_unwatch();
 	}
 	mgrepl_commit_applied();
-	mgrepl_order_done(number);
+	mgrepl_order_done(number, NULL);
 	mgrepl_confirm_applied(seqno);
 	mgrepl_count(MG_COUNTER_APPLIED, 1);
 	mgrepl_count(MG_COUNTER_APPLY_GROUPS, 1);

@@ -2,8 +2,8 @@
  * bgworkers/applier.c - applies the writesets of other nodes, in parallel with
  * other appliers, and commits them in order.
  *
- * How: an applier takes as many consecutive remote writesets as wait (up to
- * MGREPL_GROUP_MAX) and applies them in one local transaction: readers still see
+ * How: an applier takes as many consecutive remote writesets as wait (fewer if they
+ * are slow: core/pace.h) and applies them in one local transaction: readers still see
  * nothing but prefixes of the one order, and under load the cost of a
  * transaction's start, commit and turn is shared.  Alone, a group is one
  * writeset.  Changes are made outside the turn; the turn is one commit record.
@@ -24,6 +24,7 @@
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "commands/trigger.h"
+#include "executor/instrument.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
@@ -46,6 +47,7 @@
 #include "core/writeset.h"
 #include "host/log/aside.h"
 #include "host/log/segment.h"
+#include "host/os/clock.h"
 #include "pg/apply/apply.h"
 #include "pg/catalog/local_objects.h"
 #include "pg/commit/commit.h"
@@ -87,7 +89,8 @@
 #define TELL_AFTER_MS		1000	/* what passes so soon is not told */
 #define RENEW_MS			10000	/* see renew_process */
 #define NEW_FOR_MS			60000	/* see leave_to_new_process */
-#define POOL_IDLE_MS		10000	/* then an applier of the pool ends, unless it stays */
+#define ON_DEMAND_IDLE_MS	10000	/* then an applier that is not permanent ends, unless it stays */
+#define EXTRA_CHECK_MS		500		/* an idle extra applier checks whether its slot is needed */
 #define CONNECT_LOCK_WAIT	"100ms"		/* see connect_without_work */
 #define CONNECT_AGAIN_MS	200
 #define COUNTS_MS			1000	/* an idle applier keeps what it has counted for no longer */
@@ -99,6 +102,14 @@ static uint64 group_last = 0;	/* of the group that is being worked on */
 static uint64 first_tried = 0;	/* by this process */
 static uint64 began_behind;		/* so much was committed here when it began */
 static bool has_held_still = false;
+
+/* This process's totals at the end of its last group */
+static struct
+{
+	int64		cpu_us;
+	uint64		read_us;
+	bool		is_typical;		/* the current group's time predicts that of later ones */
+}			meter;
 
 static char *
 room_for(uint64 len)
@@ -228,6 +239,7 @@ apply_group(const MgOrderEntry *group, int n)
 		else if (needs_all_it_saw(&ws))
 			wait_for_dependency(Min(ws.header.last_seen + 1, group[0].seqno - 1));
 		statements = (ws.header.flags & MG_WS_STATEMENT) != 0;
+		meter.is_typical &= !statements;
 		if (prepares)
 			mgrepl_table_counts_begin();
 		mgrepl_applying_writeset(&ws, group[i].seqno);
@@ -628,6 +640,7 @@ apply_with_retry(const MgOrderEntry *group, int n)
 			continue;
 		}
 		mgrepl_count(MG_COUNTER_APPLY_RETRIES, 1);
+		meter.is_typical = false;
 		again = !mgrepl_order_must_step_back(number) && !mgrepl_apply_is_over() &&
 			try_again(&group[done], error, &alone, &hard, &conflicts);
 		FreeErrorData(error);
@@ -680,32 +693,62 @@ report_counts(void)
 	return pgstat_report_stat(force) > 0 ? COUNTS_MS : 0;
 }
 
-static MgOrderEntry claimed[MGREPL_GROUP_MAX];
+static MgOrderEntry claimed[MG_PACE_GROUP_MAX];
 
 static int
 claim(void)
 {
-	int			n = mgrepl_apply_is_over() ? 0 : mgrepl_order_claim(claimed, MGREPL_GROUP_MAX, number);
+	int			n = mgrepl_apply_is_over() ? 0 : mgrepl_order_claim(claimed, lengthof(claimed), number);
 
 	if (n > 0)
 		group_last = claimed[n - 1].seqno;
 	return n;
 }
 
+/*
+ * Returns the time since the last call.  That of DDL, of repeated attempts, and of a process's
+ * first group, which fills its caches, is not typical; the result is then false.
+ */
+static bool
+read_meter(mg_pace_sample *sample)
+{
+	int64		cpu_us = mg_clock_cpu_us();
+	uint64		read_us = INSTR_TIME_GET_MICROSEC(MgSharedReadTime(pgBufferUsage));
+	bool		is_typical = meter.is_typical;
+
+	sample->cpu_us = (uint64) (cpu_us - meter.cpu_us);
+	sample->read_us = read_us - meter.read_us;
+	meter.cpu_us = cpu_us;
+	meter.read_us = read_us;
+	meter.is_typical = true;
+	return is_typical;
+}
+
 static void
 apply_claimed(int n)
 {
+	mg_pace_sample sample = {.n_writesets = (uint32) n};
+	bool		is_typical;
 	int			done;
 
 	if (first_tried == 0)
 		first_tried = claimed[0].seqno;
 	done = apply_with_retry(claimed, n);
+	is_typical = read_meter(&sample);
 	if (done == n)
-		mgrepl_order_done(number);
+		mgrepl_order_done(number, is_typical ? &sample : NULL);
 	else
 		mgrepl_order_unclaim(number, claimed[done].seqno, group_last);
 	mgrepl_apply_trim_caches();
 	(void) pgstat_report_stat(false);	/* each second, under load */
+}
+
+/* An extra applier also retires when another worker has been refused a slot. */
+static bool
+retires(void)
+{
+	return mgrepl_order_pool_retires(number) ||
+		(mgrepl_order_is_extra(number) && mgrepl_work_lacks_slots());
 }
 
 /* Returns when the applier retires, or has been idle for "idle_ms" (unless 0) and need not stay. */
@@ -714,7 +757,7 @@ serve(long idle_ms)
 {
 	TimestampTz idle_since = 0;
 
-	while (!mgrepl_order_pool_retires(number))
+	while (!retires())
 	{
 		int			n;
 		long		counts_due;
@@ -734,7 +777,10 @@ serve(long idle_ms)
 		counts_due = report_counts();
 		if (mgrepl_apply_is_over() || !mgrepl_order_idle(number))
 		{
-			mgrepl_applying_wait(counts_due != 0 ? counts_due : idle_ms);
+			if (mgrepl_order_is_extra(number))
+				mgrepl_applying_wait(EXTRA_CHECK_MS);
+			else
+				mgrepl_applying_wait(counts_due != 0 ? counts_due : idle_ms);
 			mgrepl_count(MG_COUNTER_APPLY_WAKEUPS, 1);
 			MG_COME_LATE(1);
 		}
@@ -748,6 +794,7 @@ connect_to(uint32 database)
 
 	began_behind = mgrepl_order_committed();
 	has_database = mgrepl_applying_init(number, database);
+	mgrepl_session_override("track_io_timing", "on");	/* for read_meter() */
 	group_context = AllocSetContextCreate(TopMemoryContext, "mgrepl apply group", ALLOCSET_DEFAULT_SIZES);
 	if (mg_segment_reader_init(&reader, mgrepl_gcache_dir) != MG_OK)
 		ereport(FATAL, (errmsg("mgrepl: the path of mgrepl.gcache_dir is too long")));
@@ -764,6 +811,17 @@ mgrepl_applier_main(Datum arg)
 	mgrepl_order_enlist(number, MgMyProcno(), MyProcPid);
 	before_shmem_exit(leave_ring, 0);
 	serve(0);
+}
+
+/* It connects first, so that no writeset waits for that. */
+void
+mgrepl_extra_applier_main(const MgWork *work)
+{
+	number = (int) work->key;
+	(void) connect_to(0);
+	mgrepl_order_join_extra(number, MgMyProcno(), MyProcPid);
+	before_shmem_exit(leave_ring, 0);
+	serve(ON_DEMAND_IDLE_MS);
 }
 
 /* ------------------------------------------------------------------- in the pool */
@@ -867,5 +925,5 @@ mgrepl_pool_applier_main(const MgWork *work)
 	if (n > 0)
 		apply_claimed(n);
 	if (has_database)
-		serve(POOL_IDLE_MS);
+		serve(ON_DEMAND_IDLE_MS);
 }

@@ -15,6 +15,7 @@ extern PGDLLEXPORT void mgrepl_applier_main(Datum arg);
 
 /* Every worker of the pool begins in the first function. */
 extern PGDLLEXPORT void mgrepl_work_main(Datum arg);
+extern PGDLLEXPORT void mgrepl_extra_applier_main(const MgWork *work);
 extern PGDLLEXPORT void mgrepl_pool_applier_main(const MgWork *work);
 extern PGDLLEXPORT void mgrepl_ahead_main(const MgWork *work);
 extern PGDLLEXPORT void mgrepl_sessions_main(const MgWork *work);

@@ -36,8 +36,13 @@ static MgWorkKind appliers = {
 	.what = "an applier for a further database"
 };
 
+static MgWorkKind extra_appliers = {
+	.type = "mgrepl applier",.function = "mgrepl_extra_applier_main",.limit = MG_APPLIERS_AUTO_MAX
+};
+
 static struct
 {
+	bool		has_spare;		/* a process that is not essential may start */
 	bool		has_starting;	/* some place may be assigned, and without a process */
 	int			reduced_size;
 	int64		reduced_until_us;
@@ -71,17 +76,39 @@ current_size(void)
 	return mgrepl_me.now < pool.reduced_until_us ? pool.reduced_size : MG_POOL_SIZE;
 }
 
+static mg_pool_limits
+current_limits(void)
+{
+	return (mg_pool_limits) {
+		.size = current_size(),
+		.per_database = mgrepl_appliers,
+		.with_extras = pool.has_spare ? mgrepl_appliers_with_extras : mgrepl_appliers,
+		.starts_fail = pool.shortage == MG_SHORT_OF_PROCESSES
+	};
+}
+
+/* A request that fails is not repeated until the appliers ask again. */
+static void
+start_extras_of_main_database(void)
+{
+	mg_pool_limits limits = current_limits();
+	uint32		places = mgrepl_order_find_extras(&limits);
+
+	for (int i = 0; places >> i != 0; i++)
+		if ((places >> i & 1) != 0)
+			mgrepl_work_start_if_room((MgWork) {.kind = &extra_appliers,.key = i});
+}
+
 /* The work pool repeats a request once a second, until the process appears. */
 static void
 dispatch(void)
 {
-	int			size = current_size();
+	mg_pool_limits limits = current_limits();
 	uint64		starting;
 
-	if (size == 0 || (!pool.has_starting && !mgrepl_order_pool_has_work()))
+	if (limits.size == 0 || (!pool.has_starting && !mgrepl_order_pool_has_work()))
 		return;
-	starting = mgrepl_order_pool_dispatch(size, mgrepl_appliers,
-										  pool.shortage == MG_SHORT_OF_PROCESSES);
+	starting = mgrepl_order_pool_dispatch(&limits);
 	pool.has_starting = starting != 0;
 	for (int i = 0; i < MG_POOL_SIZE; i++)
 	{
@@ -191,10 +218,14 @@ mgrepl_pool_advance(void)
 	dispatch();
 
 	/* A server that is shutting down starts no workers, which is not a shortage. */
-	if (mgrepl_me.now < pool.watch_at_us || mgrepl_provider_shutdown_asked)
+	if (mgrepl_provider_shutdown_asked)
+		return;
+	start_extras_of_main_database();
+	if (mgrepl_me.now < pool.watch_at_us)
 		return;
 	pool.watch_at_us = mgrepl_me.now + WATCH_US;
 	watch_shortage();
+	pool.has_spare = pool.shortage == MG_SHORT_OF_NOTHING && !mgrepl_work_lacks_slots();
 	if (mgrepl_me.now < pool.keep_at_us)
 		return;
 	pool.keep_at_us = mgrepl_me.now + KEEP_US;

@@ -848,7 +848,6 @@ mgrepl_provider_main(Datum arg)
  * standby needs as much as the server that it follows.
  */
 #define WORKERS_OF_OTHERS	8
-#define APPLIERS_AUTO_MAX	16	/* leaves worker slots for drafts */
 #define WORKERS_MIN			(WORKERS_OF_OTHERS + 5 + MG_MONITOR_POOL + MGREPL_AHEAD_MIN + 2)	/* a joiner, and one that removes what the last one has left */
 
 void
@@ -860,8 +859,10 @@ mgrepl_workers_register(void)
 	mgrepl_config_need_workers(for_databases);
 	if (max_worker_processes < workers)
 		mgrepl_guc_override("max_worker_processes", workers);
+	mgrepl_appliers_with_extras =
+		mgrepl_appliers == 0 ? MG_APPLIERS_AUTO_MAX : Min(mgrepl_appliers, MG_MONITOR_POOL);
 	if (mgrepl_appliers == 0)
-		mgrepl_guc_override("mgrepl.appliers", Min(mg_cpus_available(), APPLIERS_AUTO_MAX));
+		mgrepl_guc_override("mgrepl.appliers", Min(mg_cpus_available(), MG_APPLIERS_AUTO_MAX));
 	else if (mgrepl_appliers > MG_MONITOR_POOL)	/* release 1.0 started up to 32 */
 		mgrepl_guc_override("mgrepl.appliers", MG_MONITOR_POOL);
 	mgrepl_worker_register("mgrepl provider", "mgrepl provider", "mgrepl_provider_main", true, 1, (Datum) 0);

@@ -92,27 +92,35 @@ call_idle(mg_monitor *m, mg_wakes *wakes)
 	return false;
 }
 
-/*
- * Counts the appliers that will look for work without another wake-up.  That includes one that has
- * been woken and has not run yet.
- */
+/* Counts the appliers that are awake without a group, including those that have not run yet. */
 static uint32_t
-count_coming(const mg_monitor *m)
+count_looking(const mg_monitor *m)
 {
-	uint32_t	n = m->n_busy;
+	uint32_t	n = 0;
 
-	MG_ASSERT(n <= MG_MONITOR_POOL);
 	for (int i = 0; i < MG_MONITOR_POOL; i++)
 		n += m->workers[i].id >= 0 && !m->workers[i].idle && m->workers[i].busy == 0;
 	return n;
 }
 
-/* One more applier, if so much waits. */
+/*
+ * Wakes one applier for a backlog; it wakes the next after it has taken its group.  Page reads
+ * overlap only if they begin together, so all appliers for those are woken at once.
+ */
 static void
 call_more(mg_monitor *m, mg_wakes *wakes)
 {
-	if (m->n_unclaimed > 0 && m->n_unclaimed > count_coming(m) * MG_UNCLAIMED_PER_WORKER)
-		(void) call_idle(m, wakes);
+	const mg_pace *pace = &mg_monitor_load_of(m, 0)->pace;
+	uint32_t	n_looking;
+
+	if (m->n_unclaimed == 0)
+		return;
+	n_looking = count_looking(m);
+	MG_ASSERT(m->n_busy + n_looking <= MG_MONITOR_POOL);
+	if (mg_pace_is_backlog(pace, m->n_unclaimed, m->n_busy + n_looking) && call_idle(m, wakes))
+		n_looking++;
+	while (mg_pace_reads_wait(pace, m->n_unclaimed, n_looking) && call_idle(m, wakes))
+		n_looking++;
 }
 
 /* The entry at `seqno` must be taken now, whatever else is at work, because all others may wait for it. */
@@ -198,16 +206,18 @@ mg_monitor_enlist(mg_monitor *m, int worker, int id)
 {
 	mg_monitor_worker *w = &m->workers[worker];
 
+	MG_ASSERT(id >= 0);
 	w->id = id;
 	w->idle = false;
 	w->step_back = false;
 	w->waits_for = 0;
 	w->retires = false;
-	if (id < 0)
-	{
-		w->database = 0;
-		w->stays = false;
-	}
+}
+
+mg_monitor_load *
+mg_monitor_load_of(mg_monitor *m, uint32_t database)
+{
+	return &m->loads[database == 0 ? 0 : 1 + database % (MG_MONITOR_LOADS - 1)];
 }
 
 /* Moves *claimed past what others have, what needs nobody, and what is not of its kind. */
@@ -228,6 +238,27 @@ first_unclaimed(mg_monitor *m, mg_seqno *claimed, bool of_pool)
 }
 
 mg_seqno
+mg_monitor_first_unclaimed(mg_monitor *m)
+{
+	return first_unclaimed(m, &m->claimed, false);
+}
+
+void
+mg_monitor_resign(mg_monitor *m, int worker, mg_wakes *wakes)
+{
+	mg_monitor_worker *w = &m->workers[worker];
+
+	w->id = -1;
+	w->idle = w->step_back = w->is_extra = w->retires = w->stays = false;
+	w->waits_for = 0;
+	w->database = 0;
+
+	/* It may have been woken for these, or have given its group back for them. */
+	if (worker < MG_MONITOR_POOL && m->n_unclaimed > 0)
+		call_taker(m, mg_monitor_first_unclaimed(m), wakes);
+}
+
+mg_seqno
 mg_monitor_first_pooled(mg_monitor *m)
 {
 	if (m->pool_unclaimed == 0)
@@ -243,7 +274,7 @@ first_for(mg_monitor *m, int worker)
 	mg_seqno	first;
 
 	if (worker < MG_MONITOR_POOL)
-		return first_unclaimed(m, &m->claimed, false);
+		return mg_monitor_first_unclaimed(m);
 	MG_ASSERT(w->database != 0);
 	first = mg_monitor_first_pooled(m);
 	for (mg_seqno s = first; s <= m->published && s - first < MG_POOL_WINDOW && !w->retires; s++)
@@ -256,11 +287,12 @@ int
 mg_monitor_claim(mg_monitor *m, int worker, mg_order_entry *out, int max, uint64_t bytes_max, mg_wakes *wakes)
 {
 	mg_monitor_worker *w = &m->workers[worker];
+	int			size = (int) mg_pace_group_size(&mg_monitor_load_of(m, w->database)->pace);
 	uint64_t	bytes = 0;
 	int			n = 0;
 
 	MG_ASSERT(worker >= 0 && worker < MG_MONITOR_AHEAD && w->busy == 0);
-	for (mg_seqno s = first_for(m, worker); s <= m->published && n < max; s++)
+	for (mg_seqno s = first_for(m, worker); s <= m->published && n < max && n < size; s++)
 	{
 		mg_order_entry *e = entry_at(m, s);
 
@@ -310,6 +342,20 @@ void
 mg_monitor_done(mg_monitor *m, int worker)
 {
 	work_ends(m, worker);
+}
+
+void
+mg_monitor_measure(mg_monitor *m, int worker, const mg_pace_sample *sample)
+{
+	mg_monitor_worker *w = &m->workers[worker];
+	mg_monitor_load *load = mg_monitor_load_of(m, w->database);
+
+	/* The pool relies on a retiring applier to end without waiting for a turn. */
+	MG_ASSERT(worker < MG_MONITOR_AHEAD && w->busy == 0);
+	mg_pace_add(&load->pace, sample);
+	load->lags = mg_pace_is_disk_bound(&load->pace) && *unclaimed_of(m, w->database) > 0;
+	if (w->is_extra && !w->stays && mg_pace_is_cached(&load->pace))
+		w->retires = true;
 }
 
 void

@@ -17,14 +17,13 @@
 #define MG_CORE_MONITOR_H
 
 #include "core/base.h"
+#include "core/pace.h"
 
 #define MG_MONITOR_ENTRIES	16384	/* delivered and not yet committed; a power of two */
 #define MG_MONITOR_WORKERS	80
 #define MG_MONITOR_POOL		28		/* appliers below serve database 0; from here on, see core/pool.h */
 #define MG_MONITOR_AHEAD	(MG_MONITOR_WORKERS - 20)	/* appliers from here on take no groups: they are given what they have applied ahead */
-
-/* An applier more is called for each so many writesets that wait. */
-#define MG_UNCLAIMED_PER_WORKER 16
+#define MG_MONITOR_LOADS	257		/* database 0 has its own; the others share the rest by number */
 
 typedef enum mg_order_kind
 {
@@ -67,13 +66,21 @@ typedef struct mg_monitor_worker
 	bool		step_back;		/* give back what you have: a lower seqno has nobody */
 	mg_seqno	busy;			/* first seqno of the group it works on, 0: idle */
 	mg_seqno	waits_for;		/* sleeps until this seqno is committed, 0: no */
+	bool		is_extra;		/* it was started only because the disk is slow (core/pool.h) */
+	bool		retires;		/* it must take nothing more, and end */
 
 	/* In the pool */
 	uint32_t	database;		/* 0: the place is free */
-	bool		retires;		/* it must take nothing more, and end */
 	bool		stays;			/* it does not end for being idle */
 	mg_seqno	used;			/* the last seqno that it has taken */
 } mg_monitor_worker;
+
+/* What the appliers of a database have measured */
+typedef struct mg_monitor_load
+{
+	mg_pace		pace;
+	bool		lags;			/* the disk is slow, and writesets waited when the last group ended */
+} mg_monitor_load;
 
 typedef struct mg_monitor
 {
@@ -92,6 +99,7 @@ typedef struct mg_monitor
 
 	mg_order_entry entries[MG_MONITOR_ENTRIES];
 	mg_monitor_worker workers[MG_MONITOR_WORKERS];
+	mg_monitor_load loads[MG_MONITOR_LOADS];
 } mg_monitor;
 
 /* How far appliers of the pool look beyond the first entry that waits for one of them */
@@ -121,17 +129,26 @@ extern bool mg_monitor_publish_ahead(mg_monitor *m, const mg_order_entry *entry,
 /* After publishing: appliers and owners that can go on. */
 extern void mg_monitor_wake(mg_monitor *m, mg_wakes *wakes);
 
-/* A process is an applier now, or has ended being one (id -1), which frees a place in the pool. */
+/* A process is an applier now. */
 extern void mg_monitor_enlist(mg_monitor *m, int worker, int id);
+
+/* The process is an applier no longer.  Its place is free, and another is called for what waits. */
+extern void mg_monitor_resign(mg_monitor *m, int worker, mg_wakes *wakes);
+
+extern mg_monitor_load *mg_monitor_load_of(mg_monitor *m, uint32_t database);
 
 /*
  * The applier takes the next group: up to `max` entries of kind REMOTE whose
  * seqnos follow one another, and which have `bytes_max` together (one may have
- * more), all of its own database.  Copies them to `out`; 0 if there is nothing to do.
+ * more), all of its own database.  Slow writesets make it smaller (core/pace.h).
+ * Copies them to `out`; 0 if there is nothing to do.
  */
 extern int	mg_monitor_claim(mg_monitor *m, int worker, mg_order_entry *out, int max, uint64_t bytes_max, mg_wakes *wakes);
 
-/* The first entry of a database other than 0 that waits for an applier; published + 1 if none */
+/* The first entry of database 0 that waits for an applier; published + 1 if none */
+extern mg_seqno mg_monitor_first_unclaimed(mg_monitor *m);
+
+/* The same for all other databases */
 extern mg_seqno mg_monitor_first_pooled(mg_monitor *m);
 
 /* The applier has committed the first part of its group: it is at `seqno` now. */
@@ -139,6 +156,9 @@ extern void mg_monitor_go_on(mg_monitor *m, int worker, mg_seqno seqno);
 
 /* The applier's group is committed. */
 extern void mg_monitor_done(mg_monitor *m, int worker);
+
+/* After that: the time that the group took.  An extra applier retires if the disk is fast again. */
+extern void mg_monitor_measure(mg_monitor *m, int worker, const mg_pace_sample *sample);
 
 /* The applier could not finish its group: back with what is left of it. */
 extern void mg_monitor_unclaim(mg_monitor *m, int worker, mg_seqno first, mg_seqno last, mg_wakes *wakes);

@@ -6,12 +6,17 @@
 /* After this many seqnos without work, an applier makes room even for another's second applier. */
 #define LONG_IDLE_SEQNOS	MG_MONITOR_ENTRIES
 
+/* Extra appliers leave this part of the pool to the databases that have no applier yet. */
+#define RESERVED_PART		4
+
+_Static_assert(MG_MONITOR_POOL <= 32, "each place of database 0 has a bit");
+
 /* The entries of one database that wait in the window */
 typedef struct demand
 {
 	mg_seqno	first;
 	uint32_t	database;
-	int			n;
+	uint32_t	n;
 } demand;
 
 /* The pool, as one demand sees it */
@@ -19,8 +24,9 @@ typedef struct supply
 {
 	int			n_used;
 	int			n_own;			/* appliers of that database */
-	int			n_starting;		/* of these, how many have no process yet */
-	int			n_coming;		/* of the others, how many reach its first entry by themselves */
+	uint32_t	n_starting;		/* of these, how many have no process yet */
+	uint32_t	n_coming;		/* of the others, how many reach its first entry by themselves */
+	uint32_t	n_looking;		/* of those, how many have no group */
 	bool		frees_soon;		/* some applier retires */
 	bool		any_behind;		/* some applier can finish without that entry */
 	mg_monitor_worker *free;
@@ -84,6 +90,7 @@ count_applier(supply *s, mg_monitor_worker *w, const demand *d)
 	{
 		s->n_starting += is_own && w->id < 0;
 		s->n_coming += is_own && w->id >= 0;
+		s->n_looking += is_own && w->id >= 0 && w->busy == 0;
 		s->any_behind = true;
 	}
 	else if (!w->idle)
@@ -140,50 +147,134 @@ make_room(const supply *s, bool is_first, mg_wakes *wakes)
 	}
 }
 
+/*
+ * All running appliers have a group.  Would one more, beside "n_starting", have a group's worth of
+ * pages to read?  It could not begin with a writeset that depends on an uncommitted one.
+ */
+static bool
+reads_need_process(mg_monitor *m, const demand *d, uint32_t n_starting)
+{
+	const mg_monitor_load *load = mg_monitor_load_of(m, d->database);
+
+	MG_ASSERT(d->first > m->committed && d->first <= m->published);
+	return load->lags && m->entries[d->first % MG_MONITOR_ENTRIES].depends <= m->committed &&
+		mg_pace_reads_left_ns(&load->pace, d->n, n_starting) >= MG_PACE_GROUP_NS;
+}
+
+static void
+assign_free(const supply *s, const demand *d, bool is_extra)
+{
+	MG_ASSERT(s->free != NULL && s->free->id < 0 && s->free->busy == 0);
+	s->free->database = d->database;
+	s->free->is_extra = is_extra;
+}
+
+/* Takes only a free place, and disturbs no other applier. */
+static void
+add_reader(mg_monitor *m, const supply *s, const demand *d, const mg_pool_limits *limits)
+{
+	if (s->n_looking > 0 || s->n_own >= limits->with_extras ||
+		s->n_used >= limits->size - limits->size / RESERVED_PART ||
+		!reads_need_process(m, d, s->n_starting))
+		return;
+	mg_monitor_load_of(m, d->database)->lags = false;
+	assign_free(s, d, s->n_own >= limits->per_database);
+}
+
 /* The running appliers of the database are too few, and none of them is idle. */
 static void
-add_applier(const supply *s, const demand *d, bool is_first, int size, int per_database,
-			mg_wakes *wakes)
+add_applier(mg_monitor *m, const supply *s, const demand *d, bool is_first,
+			const mg_pool_limits *limits, mg_wakes *wakes)
 {
-	int			n_expected = s->n_coming + s->n_starting;
+	uint32_t	n_expected = s->n_coming + s->n_starting;
 
-	if (d->n <= n_expected * MG_UNCLAIMED_PER_WORKER ||
-		(n_expected > 0 && s->n_own >= per_database))
-		return;
-	if (s->n_used < size)
-	{
-		MG_ASSERT(s->free != NULL && s->free->id < 0 && s->free->busy == 0);
-		s->free->database = d->database;
-	}
+	if (!mg_pace_is_backlog(&mg_monitor_load_of(m, d->database)->pace, d->n, n_expected) ||
+		(n_expected > 0 && s->n_own >= limits->per_database))
+		add_reader(m, s, d, limits);
+	else if (s->n_used < limits->size)
+		assign_free(s, d, false);
 	else if (n_expected == 0)
 		make_room(s, is_first, wakes);
 	else if (s->oldest_idle != NULL && s->oldest_idle->used + LONG_IDLE_SEQNOS < d->first)
 		make_room(s, false, wakes);
 }
 
+/* Wakes one idle applier, and as many more as the waiting page reads can use. */
+static void
+wake_idle(mg_monitor *m, supply s, const demand *d, mg_wakes *wakes)
+{
+	const mg_pace *pace = &mg_monitor_load_of(m, d->database)->pace;
+
+	for (;;)
+	{
+		MG_ASSERT(s.own_idle->busy == 0);
+		s.own_idle->idle = false;
+		wake(wakes, s.own_idle);
+		if (!mg_pace_reads_wait(pace, d->n, s.n_looking + 1))
+			return;
+		s = find_supply(m, d);
+		if (s.own_idle == NULL)
+			return;
+	}
+}
+
 void
-mg_pool_dispatch(mg_monitor *m, int size, int per_database, bool starts_fail, mg_wakes *wakes)
+mg_pool_dispatch(mg_monitor *m, const mg_pool_limits *limits, mg_wakes *wakes)
 {
 	demand		demands[MG_POOL_SIZE];
 	int			n = find_demands(m, demands);
 
-	MG_ASSERT(size > 0 && size <= MG_POOL_SIZE && per_database > 0);
+	MG_ASSERT(limits->size > 0 && limits->size <= MG_POOL_SIZE && limits->per_database > 0);
 	for (int i = 0; i < n; i++)
 	{
-		supply		s = find_supply(m, &demands[i]);
+		const demand *d = &demands[i];
+		const mg_pace *pace = &mg_monitor_load_of(m, d->database)->pace;
+		supply		s = find_supply(m, d);
 
-		if (demands[i].n <= s.n_coming * MG_UNCLAIMED_PER_WORKER)
+		if (!mg_pace_is_backlog(pace, d->n, s.n_coming) &&
+			!mg_pace_reads_wait(pace, d->n, s.n_looking))
 			continue;
 		if (s.own_idle != NULL)
-		{
-			s.own_idle->idle = false;
-			wake(wakes, s.own_idle);
-		}
-		else if (!starts_fail || s.n_own == 0)
-			add_applier(&s, &demands[i], i == 0, size, per_database, wakes);
+			wake_idle(m, s, d, wakes);
+		else if (!limits->starts_fail || s.n_own == 0)
+			add_applier(m, &s, d, i == 0, limits, wakes);
 		else if (i == 0 && s.n_coming == 0 && s.own_ahead != NULL)
 			step_back(s.own_ahead, wakes);
 	}
+}
+
+/* At most doubles the appliers, because a process that starts needs a processor for a while. */
+uint32_t
+mg_pool_find_extras(mg_monitor *m, const mg_pool_limits *limits)
+{
+	demand		d = {.first = mg_monitor_first_unclaimed(m),.n = m->n_unclaimed};
+	uint32_t	places = 0;
+	uint32_t	n_starting = 0;
+
+	MG_ASSERT(limits->per_database > 0 && limits->with_extras <= MG_MONITOR_POOL);
+	if (d.n == 0 || limits->starts_fail)
+		return 0;
+	for (int i = 0; i < MG_MONITOR_POOL; i++)
+		if (m->workers[i].id >= 0 && m->workers[i].busy == 0)
+			return 0;
+	for (int i = limits->per_database; i < limits->with_extras && n_starting < m->n_busy; i++)
+	{
+		if (m->workers[i].id >= 0 || !reads_need_process(m, &d, n_starting))
+			continue;
+		places |= UINT32_C(1) << i;
+		n_starting++;
+	}
+	if (places != 0)
+		mg_monitor_load_of(m, 0)->lags = false;
+	return places;
+}
+
+void
+mg_pool_join_extra(mg_monitor *m, int worker, int id)
+{
+	MG_ASSERT(worker > 0 && worker < MG_MONITOR_POOL && m->workers[worker].id < 0);
+	mg_monitor_enlist(m, worker, id);
+	m->workers[worker].is_extra = true;
 }
 
 /* Returns a place of the database, or NULL.  One that has a process is preferred. */
@@ -280,6 +371,6 @@ int
 mg_pool_cancel(mg_monitor *m, int worker)
 {
 	if (mg_pool_is_starting(m, worker))
-		mg_monitor_enlist(m, worker, -1);
+		mg_monitor_resign(m, worker, &(mg_wakes) {0});	/* a place of the pool wakes nobody */
 	return count_used(m);
 }

@@ -438,7 +438,7 @@ who_has_nothing_can_stop_waiting(void **state)
 	mg_monitor_init(m);
 	mg_monitor_enlist(m, 0, 0);
 	assert_false(mg_monitor_must_wait(m, 0, 0));
-	mg_monitor_enlist(m, 0, -1);
+	mg_monitor_resign(m, 0, &(mg_wakes) {0});
 	mg_monitor_check(m);
 	mg_free(m);
 }
@@ -487,6 +487,7 @@ static void
 a_batch_wakes_one_applier(void **state)
 {
 	mg_monitor *m = mg_alloc(sizeof(mg_monitor));
+	mg_wakes	wakes = {0};
 
 	(void) state;
 	mg_monitor_init(m);
@@ -495,13 +496,87 @@ a_batch_wakes_one_applier(void **state)
 		mg_monitor_enlist(m, i, i);
 		assert_false(mg_monitor_idle(m, i));
 	}
-	assert_int_equal(wakes_for_entries(m, MG_UNCLAIMED_PER_WORKER), 1);
+	assert_int_equal(wakes_for_entries(m, MG_PACE_BACKLOG_MAX), 1);
 
 	/* A backlog gets a second applier, and one that exits is replaced. */
 	assert_int_equal(wakes_for_entries(m, 2), 1);
-	mg_monitor_enlist(m, 0, -1);
-	assert_int_equal(wakes_for_entries(m, 2), 1);
+	mg_monitor_resign(m, 0, &wakes);
+	assert_int_equal(wakes.n, 1);
+	assert_int_equal(wakes.ids[0], 2);
 	mg_monitor_check(m);
+	mg_free(m);
+}
+
+/* Returns a monitor with idle appliers, whose writesets have long taken this time each. */
+static mg_monitor *
+measured_monitor(uint64_t cpu_us, uint64_t read_us)
+{
+	mg_monitor *m = mg_alloc(sizeof(mg_monitor));
+
+	mg_monitor_init(m);
+	for (int i = 0; i < WORKERS; i++)
+	{
+		mg_monitor_enlist(m, i, i);
+		assert_false(mg_monitor_idle(m, i));
+	}
+	for (int i = 0; i < 20 * MG_PACE_WINDOW; i++)
+		mg_monitor_measure(m, 0, &(mg_pace_sample) {1, cpu_us, read_us});
+	return m;
+}
+
+static void
+groups_and_wake_ups_follow_the_measured_time(void **state)
+{
+	static const struct
+	{
+		uint64_t	cpu_us;
+		uint64_t	read_us;
+		int			n_woken;	/* by three writesets */
+		int			group;
+	}			cases[] = {
+		{50, 0, 1, MG_PACE_GROUP_MAX},
+		{40, 90, 1, 10},
+		{50, 1000, 3, 1},
+		{2000, 0, 2, 2}
+	};
+
+	(void) state;
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
+	{
+		mg_monitor *m = measured_monitor(cases[i].cpu_us, cases[i].read_us);
+		mg_order_entry out[MG_PACE_GROUP_MAX];
+		mg_wakes	wakes = {0};
+
+		assert_int_equal(wakes_for_entries(m, 3), cases[i].n_woken);
+		(void) wakes_for_entries(m, 100);
+		assert_int_equal(mg_monitor_claim(m, 0, out, MG_PACE_GROUP_MAX, 1, &wakes), cases[i].group);
+		mg_free(m);
+	}
+}
+
+static void
+a_slow_writeset_does_not_wait_for_a_busy_applier(void **state)
+{
+	(void) state;
+	for (int is_slow = 0; is_slow <= 1; is_slow++)
+	{
+		mg_monitor *m = measured_monitor(50, is_slow ? 1000 : 0);
+
+		assert_int_equal(wakes_for_entries(m, 1), 1);
+		assert_int_equal(mg_monitor_claim(m, 0, &(mg_order_entry) {0}, 1, 1, &(mg_wakes) {0}), 1);
+		assert_int_equal(wakes_for_entries(m, 1), is_slow);
+		mg_free(m);
+	}
+}
+
+static void
+one_long_writeset_is_not_a_slow_disk(void **state)
+{
+	mg_monitor *m = measured_monitor(20, 0);
+
+	(void) state;
+	mg_monitor_measure(m, 0, &(mg_pace_sample) {1, 20, UINT64_MAX});
+	assert_false(mg_pace_is_disk_bound(&mg_monitor_load_of(m, 0)->pace));
 	mg_free(m);
 }
 
@@ -512,6 +587,9 @@ main(void)
 		cmocka_unit_test(all_is_committed_in_order),
 		cmocka_unit_test(nobody_is_forgotten_when_groups_fail_and_sessions_give_up),
 		cmocka_unit_test(a_batch_wakes_one_applier),
+		cmocka_unit_test(groups_and_wake_ups_follow_the_measured_time),
+		cmocka_unit_test(a_slow_writeset_does_not_wait_for_a_busy_applier),
+		cmocka_unit_test(one_long_writeset_is_not_a_slow_disk),
 		cmocka_unit_test(a_full_ring_takes_no_more),
 		cmocka_unit_test(the_one_furthest_ahead_steps_back_for_a_replay),
 		cmocka_unit_test(what_is_taken_is_not_given_up),

@@ -92,7 +92,7 @@ run_applier(plant *p, int i)
 			 ((a->n == 0 && w->retires) || (!p->starts_fail && test_random_below(500) == 0)))
 	{
 		give_back(p, i);
-		mg_monitor_enlist(p->m, i, -1);
+		mg_monitor_resign(p->m, i, &p->wakes);
 	}
 	else if (a->n == 0)
 	{
@@ -111,6 +111,22 @@ run_applier(plant *p, int i)
 		a->awake = false;
 }
 
+static mg_pool_limits
+limits_of(const plant *p)
+{
+	return (mg_pool_limits) {
+		.size = p->size,.per_database = 2,.with_extras = 4,.starts_fail = p->starts_fail
+	};
+}
+
+static void
+dispatch(plant *p)
+{
+	mg_pool_limits limits = limits_of(p);
+
+	mg_pool_dispatch(p->m, &limits, &p->wakes);
+}
+
 static void
 step(plant *p)
 {
@@ -121,7 +137,7 @@ step(plant *p)
 	else if (test_random_chance(10))
 		run_session(p);
 	else if (test_random_chance(10))
-		mg_pool_dispatch(p->m, p->size, 2, p->starts_fail, &p->wakes);
+		dispatch(p);
 	else if (i >= MG_MONITOR_POOL && mg_pool_is_starting(p->m, i) && test_random_chance(5))
 		assert_in_range(mg_pool_cancel(p->m, i), 0, p->size - 1);
 	else if (i >= MG_MONITOR_POOL && !p->starts_fail && mg_pool_join(p->m, i, i) != 0)
@@ -266,9 +282,9 @@ only_a_long_idle_applier_yields_to_a_backlog(void **state)
 
 		start_kept_appliers(&p);
 		mg_monitor_reset(p.m, is_long ? MG_MONITOR_ENTRIES : 0);
-		publish_for(&p, 1, 2 * MG_UNCLAIMED_PER_WORKER);
-		mg_pool_dispatch(p.m, p.size, 2, false, &p.wakes);
-		mg_pool_dispatch(p.m, p.size, 2, false, &p.wakes);
+		publish_for(&p, 1, 2 * MG_PACE_BACKLOG_MAX);
+		dispatch(&p);
+		dispatch(&p);
 		assert_int_equal(p.m->workers[MG_MONITOR_POOL + 1].retires, is_long);
 		mg_free(p.m);
 	}
@@ -282,7 +298,8 @@ an_entry_without_a_running_applier_is_unserved(void **state)
 	(void) state;
 	assert_int_equal(mg_pool_unserved(p.m), 0);
 	publish_for(&p, 1, 1);
-	mg_pool_dispatch(p.m, p.size, 2, true, &p.wakes);
+	p.starts_fail = true;
+	dispatch(&p);
 	assert_int_equal(mg_pool_unserved(p.m), 1);
 	assert_int_equal(mg_pool_join(p.m, MG_MONITOR_POOL, MG_MONITOR_POOL), 1);
 	assert_int_equal(mg_pool_unserved(p.m), 0);
@@ -290,8 +307,89 @@ an_entry_without_a_running_applier_is_unserved(void **state)
 	mg_monitor_reset(p.m, 1);
 	publish_for(&p, 0, 1);
 	assert_int_equal(mg_pool_unserved(p.m), 0);
-	mg_monitor_enlist(p.m, MG_MONITOR_POOL - 1, -1);
+	mg_monitor_resign(p.m, MG_MONITOR_POOL - 1, &p.wakes);
 	assert_int_equal(mg_pool_unserved(p.m), 2);
+	mg_free(p.m);
+}
+
+/* Two appliers of the database have a group each, have measured slow reads, and more waits. */
+static plant
+make_lagging_plant(uint32_t database, int size)
+{
+	plant		p = {.m = mg_alloc(sizeof(mg_monitor)),.size = size};
+	int			first = database == 0 ? 0 : MG_MONITOR_POOL;
+
+	mg_monitor_init(p.m);
+	publish_for(&p, database, 100);
+	for (int i = first; i < first + 2; i++)
+	{
+		p.m->workers[i].database = database;
+		mg_monitor_enlist(p.m, i, i);
+		mg_monitor_measure(p.m, i, &(mg_pace_sample) {MG_PACE_GROUP_MAX, 1000, 200000});
+		assert_int_equal(mg_monitor_claim(p.m, i, p.appliers[i].group, GROUP, 1, &p.wakes), 1);
+	}
+	return p;
+}
+
+/* Returns the number of extra appliers that one round of the provider asks for. */
+static int
+ask_for_extras(plant *p)
+{
+	mg_pool_limits limits = limits_of(p);
+	uint32_t	places = mg_pool_find_extras(p->m, &limits);
+	int			n = 0;
+
+	for (int i = 0; i < MG_MONITOR_AHEAD; i++)
+		n += (i < MG_MONITOR_POOL && (places >> i & 1) != 0) - p->m->workers[i].is_extra;
+	dispatch(p);
+	for (int i = 0; i < MG_MONITOR_AHEAD; i++)
+		n += p->m->workers[i].is_extra;
+	return n;
+}
+
+static void
+blocked_appliers_get_no_further_extras(void **state)
+{
+	(void) state;
+	for (uint32_t database = 0; database <= 1; database++)
+	{
+		plant		p = make_lagging_plant(database, MG_POOL_SIZE);
+
+		assert_int_equal(ask_for_extras(&p), database == 0 ? 2 : 1);
+		assert_int_equal(ask_for_extras(&p), 0);
+		mg_free(p.m);
+	}
+}
+
+static void
+no_extra_starts_for_a_dependent_writeset_or_while_starts_fail(void **state)
+{
+	(void) state;
+	for (uint32_t database = 0; database <= 1; database++)
+	{
+		plant		p = make_lagging_plant(database, MG_POOL_SIZE);
+
+		p.m->entries[3].depends = 2;
+		assert_int_equal(ask_for_extras(&p), 0);
+		p.m->entries[3].depends = 0;
+		p.starts_fail = true;
+		assert_int_equal(ask_for_extras(&p), 0);
+		p.starts_fail = false;
+		assert_true(ask_for_extras(&p) > 0);
+		mg_free(p.m);
+	}
+}
+
+static void
+extras_leave_places_to_other_databases(void **state)
+{
+	plant		p = make_lagging_plant(1, 4);
+
+	(void) state;
+	mg_pool_assign(p.m, p.size, 2);
+	assert_int_equal(ask_for_extras(&p), 0);
+	p.size++;
+	assert_int_equal(ask_for_extras(&p), 1);
 	mg_free(p.m);
 }
 
@@ -305,6 +403,9 @@ main(void)
 		cmocka_unit_test(one_applier_of_each_kept_database_stays),
 		cmocka_unit_test(only_a_long_idle_applier_yields_to_a_backlog),
 		cmocka_unit_test(an_entry_without_a_running_applier_is_unserved),
+		cmocka_unit_test(blocked_appliers_get_no_further_extras),
+		cmocka_unit_test(no_extra_starts_for_a_dependent_writeset_or_while_starts_fail),
+		cmocka_unit_test(extras_leave_places_to_other_databases),
 	};
 
 	test_seed("test_pool");

@@ -7,7 +7,6 @@
  */
 #include "postgres.h"
 
-#include "core/pool.h"
 #include "pg/node/ahead.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
@@ -94,11 +93,15 @@ mgrepl_order_must_step_back(int applier)
 void
 mgrepl_order_enlist(int applier, int procno, int pid)
 {
+	mg_wakes	wakes = {0};
 	mg_monitor *m = lock_ring();
 
-	mg_monitor_enlist(m, applier, procno);
+	if (procno >= 0)
+		mg_monitor_enlist(m, applier, procno);
+	else
+		mg_monitor_resign(m, applier, &wakes);
 	mgrepl_shared->monitor.appliers[applier].pid = pid;
-	unlock_ring(NULL);
+	unlock_ring(wakes.n > 0 ? &wakes : NULL);
 }
 
 bool
@@ -108,17 +111,45 @@ mgrepl_order_pool_has_work(void)
 }
 
 uint64
-mgrepl_order_pool_dispatch(int size, int per_database, bool starts_fail)
+mgrepl_order_pool_dispatch(const mg_pool_limits *limits)
 {
 	mg_wakes	wakes = {0};
 	mg_monitor *m = lock_ring();
 	uint64		starting = 0;
 
-	mg_pool_dispatch(m, size, per_database, starts_fail, &wakes);
+	mg_pool_dispatch(m, limits, &wakes);
 	for (int i = 0; i < MG_POOL_SIZE; i++)
 		starting |= (uint64) mg_pool_is_starting(m, MG_MONITOR_POOL + i) << i;
 	unlock_ring(&wakes);
 	return starting;
+}
+
+uint32
+mgrepl_order_find_extras(const mg_pool_limits *limits)
+{
+	uint32		places;
+
+	if (!*(volatile bool *) &mg_monitor_load_of(&mgrepl_shared->monitor.ring, 0)->lags)
+		return 0;
+	places = mg_pool_find_extras(lock_ring(), limits);
+	unlock_ring(NULL);
+	return places;
+}
+
+void
+mgrepl_order_join_extra(int applier, int procno, int pid)
+{
+	mg_pool_join_extra(lock_ring(), applier, procno);
+	mgrepl_shared->monitor.appliers[applier].pid = pid;
+	unlock_ring(NULL);
+}
+
+bool
+mgrepl_order_is_extra(int applier)
+{
+	const volatile mg_monitor_worker *w = &mgrepl_shared->monitor.ring.workers[applier];
+
+	return w->is_extra && !w->stays;
 }
 
 void
@@ -300,9 +331,13 @@ mgrepl_order_leave(uint64 seqno)
 }
 
 void
-mgrepl_order_done(int applier)
+mgrepl_order_done(int applier, const mg_pace_sample *sample)
 {
-	mg_monitor_done(lock_ring(), applier);
+	mg_monitor *m = lock_ring();
+
+	mg_monitor_done(m, applier);
+	if (sample != NULL)
+		mg_monitor_measure(m, applier, sample);
 	unlock_ring(NULL);
 }
 

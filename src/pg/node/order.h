@@ -8,6 +8,7 @@
 
 #include "postgres.h"
 
+#include "core/pool.h"
 #include "pg/node/shmem.h"
 
 extern uint64 mgrepl_order_committed(void);
@@ -21,7 +22,7 @@ extern void mgrepl_order_enlist(int applier, int procno, int pid);
  * MG_MONITOR_POOL on.
  */
 extern bool mgrepl_order_pool_has_work(void);
-extern uint64 mgrepl_order_pool_dispatch(int size, int per_database, bool starts_fail);
+extern uint64 mgrepl_order_pool_dispatch(const mg_pool_limits *limits);
 extern void mgrepl_order_pool_keep(const uint32 *databases, int n);
 extern void mgrepl_order_pool_assign(int size, uint32 database);
 extern uint64 mgrepl_order_pool_unserved(void);
@@ -29,6 +30,13 @@ extern int	mgrepl_order_pool_cancel(int applier);
 extern uint32 mgrepl_order_pool_join(int applier, int procno, int pid);
 extern bool mgrepl_order_pool_retires(int applier);
 extern bool mgrepl_order_pool_stays(int applier);
+
+/* The main database's extra appliers; see mg_pool_find_extras(). */
+extern uint32 mgrepl_order_find_extras(const mg_pool_limits *limits);
+extern void mgrepl_order_join_extra(int applier, int procno, int pid);
+
+/* Does this applier, of any database, run only because the disk is slow? */
+extern bool mgrepl_order_is_extra(int applier);
 
 /* The applier that this process is, or -1; a proc number alone may have passed on to another process. */
 extern int	mgrepl_order_find_applier(int procno, int pid);
@@ -68,8 +76,8 @@ extern void mgrepl_order_unclaim(int applier, uint64 first, uint64 last);
 /* The applier has committed its group up to below `seqno`, and works on the rest. */
 extern void mgrepl_order_go_on(int applier, uint64 seqno);
 
-/* The applier's group is committed. */
-extern void mgrepl_order_done(int applier);
+/* The applier's group is committed.  "sample" is its time, or NULL if that predicts nothing. */
+extern void mgrepl_order_done(int applier, const mg_pace_sample *sample);
 
 /* The applier sleeps until all up to `seqno` are committed here; false if they are. */
 extern bool mgrepl_order_must_wait(uint64 seqno, int applier);

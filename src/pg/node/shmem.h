@@ -37,7 +37,6 @@
 
 #define MGREPL_APPLIERS_MAX		MG_MONITOR_WORKERS	/* the last of them apply ahead (pg/node/ahead.h) */
 #define MGREPL_AHEAD_MAX		(MG_MONITOR_WORKERS - MG_MONITOR_AHEAD)
-#define MGREPL_GROUP_MAX		64		/* writesets that one applier takes at once */
 
 /* ---- node state, as users see it ---- */
 typedef enum MgNodeState

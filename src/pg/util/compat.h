@@ -693,6 +693,13 @@ MgCopyDefault(CopyFromState copy, int column)
 #define MgMergeJoinConditions(plan)	NIL
 #endif
 
+/* The time that a BufferUsage has spent reading shared buffers, with track_io_timing */
+#if PG_VERSION_NUM >= 170000
+#define MgSharedReadTime(usage)	((usage).shared_blk_read_time)
+#else
+#define MgSharedReadTime(usage)	((usage).blk_read_time)
+#endif
+
 /* Does ANALYZE of a parent also analyze its inheritance children? */
 #define MG_ANALYZES_CHILDREN	(PG_VERSION_NUM >= 180000)
 

@@ -57,6 +57,7 @@ int			mgrepl_gcache_size_mb = 1024;
 int			mgrepl_gcache_keep_pages_size_mb = 4096;
 int			mgrepl_gcache_mem_size_kb = 4 * 1024;
 int			mgrepl_appliers = 0;
+int			mgrepl_appliers_with_extras = 0;
 int			mgrepl_applier_cache_tables = 1000;
 int			mgrepl_retry_autocommit = 0;
 int			mgrepl_max_ws_size_kb = 0;
@@ -633,7 +634,7 @@ define_resources(void)
 							PGC_POSTMASTER, GUC_UNIT_KB, NULL, NULL, NULL);
 	DefineCustomIntVariable("mgrepl.appliers",
 							"Number of processes that apply the writesets of other nodes.",
-							"0 starts one for each processor core, up to 16. At most 28 are started.",
+							"0 starts one for each processor core, and more while page reads are slow, up to 16 in all. At most 28 are started.",
 							&mgrepl_appliers, 0, 0, 32,
 							PGC_POSTMASTER, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("mgrepl.applier_cache_tables",

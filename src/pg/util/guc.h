@@ -34,6 +34,7 @@ extern int	mgrepl_gcache_size_mb;		/* mgrepl.gcache_size */
 extern int	mgrepl_gcache_keep_pages_size_mb;	/* mgrepl.gcache_keep_pages_size: beyond it, for others only */
 extern int	mgrepl_gcache_mem_size_kb;	/* mgrepl.gcache_mem_size: newest records in shared memory, 0 none */
 extern int	mgrepl_appliers;			/* mgrepl.appliers */
+extern int	mgrepl_appliers_with_extras;	/* the same, unless it was 0 */
 extern int	mgrepl_applier_cache_tables;	/* mgrepl.applier_cache_tables */
 extern int	mgrepl_max_ws_size_kb;		/* mgrepl.max_ws_size: larger writesets are refused */
 extern int	mgrepl_disk_reserve_mb;		/* mgrepl.disk_reserve: -1 automatic, 0 off */
