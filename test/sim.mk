@@ -17,7 +17,7 @@ LOCK_SEEDS ?= 32
 ONCE_FAILED ?= test/sim/once-failed.txt
 
 SIM_CORE := $(wildcard src/core/*.c src/core/*/*.c)
-SIM_SRC := $(wildcard test/sim/*.c)
+SIM_SRC := $(wildcard test/sim/*.c test/sim/*/*.c)
 
 # The core with its own flags, optimised.
 SIM_CFLAGS = $(PURE_CFLAGS) -D_GNU_SOURCE -Itest $(filter -g%,$(USER_CFLAGS)) $(SIM_DEFINES)

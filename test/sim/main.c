@@ -126,6 +126,7 @@ run_seed(uint64_t seed, const sim_options *opt, sim_totals *totals)
 	how = sigsetjmp(failed, 1);
 	if (how == 0)
 	{
+		appliers_scene(w);
 		if (opt->thin)
 			thin_scenario(w);
 		else if (opt->sites)

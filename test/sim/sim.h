@@ -55,6 +55,7 @@
 	X(stepped_aside) X(stayed_full) X(returned_needed) X(returned_with_space) \
 	X(clean_stops) X(absences) X(returns) X(expulsions) X(rule_changes) X(stop_scenes) X(resume_scenes) X(refused_resumes) X(damaged_members) \
 	X(reservations_renewed) X(drafts_below_floor) \
+	X(extra_appliers) X(extras_retired) \
 	X(unlocked_passed) X(unlocked_refused) \
 	X(strays) X(stray_frames) X(consents) X(companions) X(split_scenes) X(closed_hosts) \
 	X(batched_entries) X(batches_wanted) X(batches_hurried) X(batches_contended) X(late_partners) \
@@ -778,6 +779,9 @@ extern void apply_history_outcome(world *w, mg_seqno at);
 extern bool apply_right_data_is_away(const world *w);
 extern bool apply_is_clean(const world *w, const sim_host *h);
 extern void apply_check_end(world *w);
+
+/* ---- commit/appliers.c ---- */
+extern void appliers_scene(world *w);
 
 /* ---- confirm.c ---- */
 extern void confirm_configure(const world *w, const sim_host *h, mg_node_config *c);
