@@ -89,7 +89,7 @@
 #define TELL_AFTER_MS		1000	/* what passes so soon is not told */
 #define RENEW_MS			10000	/* see renew_process */
 #define NEW_FOR_MS			60000	/* see leave_to_new_process */
-#define ON_DEMAND_IDLE_MS	10000	/* then an applier that is not permanent ends, unless it stays */
+#define ON_DEMAND_IDLE_MS	10000	/* then an on-demand applier ends, unless it stays */
 #define EXTRA_CHECK_MS		500		/* an idle extra applier checks whether its slot is needed */
 #define CONNECT_LOCK_WAIT	"100ms"		/* see connect_without_work */
 #define CONNECT_AGAIN_MS	200
@@ -698,7 +698,8 @@ static MgOrderEntry claimed[MG_PACE_GROUP_MAX];
 static int
 claim(void)
 {
-	int			n = mgrepl_apply_is_over() ? 0 : mgrepl_order_claim(claimed, lengthof(claimed), number);
+	int			n = mgrepl_apply_is_over() ? 0 :
+		mgrepl_order_claim(claimed, lengthof(claimed), number);
 
 	if (n > 0)
 		group_last = claimed[n - 1].seqno;
