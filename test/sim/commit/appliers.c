@@ -48,10 +48,7 @@ typedef struct scene
 	int64_t		round_us;
 	mg_seqno	base;			/* the last seqno before this part */
 	int64_t		published_us[WRITESETS + 1];
-
-	/* After the warm-up */
-	int			n_groups;
-	int			n_extra_groups;
+	int			n_groups;		/* after the warm-up */
 
 	mg_wakes	wakes;
 	applier		appliers[MG_MONITOR_AHEAD];
@@ -270,11 +267,13 @@ commit_group(scene *s, int i)
 			sim_fail(s->w, "appliers: a writeset with one page read takes %lld us",
 					 (long long) latency_us);
 		s->n_groups++;
-		s->n_extra_groups += s->m.workers[i].is_extra;
 	}
 	mg_monitor_leave(&s->m, a->group[a->n - 1].seqno, &s->wakes);
 	mg_monitor_done(&s->m, i);
 	mg_monitor_measure(&s->m, i, &a->sample);
+	if (s->part == PART_CACHED && is_warm(s, first) && s->m.workers[i].is_extra &&
+		!s->m.workers[i].retires)
+		sim_fail(s->w, "appliers: an extra one keeps applying cached data");
 	a->n = 0;
 	a->acts_us = s->now + 1;
 }
@@ -333,7 +332,7 @@ run_part(scene *s, part which, int64_t read_us)
 	s->read_us = read_us;
 	s->base = s->m.published;
 	s->publish_us = s->now;
-	s->n_groups = s->n_extra_groups = 0;
+	s->n_groups = 0;
 	while (s->m.committed < s->base + WRITESETS)
 	{
 		mg_seqno	before = s->m.committed;
@@ -388,8 +387,6 @@ appliers_scene(world *w)
 	run_part(&s, PART_CACHED, 0);
 	if (s.n_groups > (WRITESETS - WARM_UP) / MG_PACE_BACKLOG_MAX)
 		sim_fail(w, "appliers: cached data is applied in %d groups", s.n_groups);
-	if (s.n_extra_groups >= s.limits.with_extras)
-		sim_fail(w, "appliers: extra ones keep applying cached data");
 
 	/* The cluster's run does not depend on this scene. */
 	w->rng = rng;
