@@ -90,7 +90,6 @@
 #define RENEW_MS			10000	/* see renew_process */
 #define NEW_FOR_MS			60000	/* see leave_to_new_process */
 #define ON_DEMAND_IDLE_MS	10000	/* then an on-demand applier ends, unless it stays */
-#define EXTRA_CHECK_MS		500		/* an idle extra applier checks whether its slot is needed */
 #define CONNECT_LOCK_WAIT	"100ms"		/* see connect_without_work */
 #define CONNECT_AGAIN_MS	200
 #define COUNTS_MS			1000	/* an idle applier keeps what it has counted for no longer */
@@ -744,21 +743,13 @@ apply_claimed(int n)
 	(void) pgstat_report_stat(false);	/* each second, under load */
 }
 
-/* An extra applier also retires when another worker has been refused a slot. */
-static bool
-retires(void)
-{
-	return mgrepl_order_pool_retires(number) ||
-		(mgrepl_order_is_extra(number) && mgrepl_work_lacks_slots());
-}
-
 /* Returns when the applier retires, or has been idle for "idle_ms" (unless 0) and need not stay. */
 static void
 serve(long idle_ms)
 {
 	TimestampTz idle_since = 0;
 
-	while (!retires())
+	while (!mgrepl_order_pool_retires(number))
 	{
 		int			n;
 		long		counts_due;
@@ -778,10 +769,7 @@ serve(long idle_ms)
 		counts_due = report_counts();
 		if (mgrepl_apply_is_over() || !mgrepl_order_idle(number))
 		{
-			if (mgrepl_order_is_extra(number))
-				mgrepl_applying_wait(EXTRA_CHECK_MS);
-			else
-				mgrepl_applying_wait(counts_due != 0 ? counts_due : idle_ms);
+			mgrepl_applying_wait(counts_due != 0 ? counts_due : idle_ms);
 			mgrepl_count(MG_COUNTER_APPLY_WAKEUPS, 1);
 			MG_COME_LATE(1);
 		}

@@ -426,7 +426,7 @@ fitness(int i, const Draft *d)
 	return mgrepl_shared->ahead[i].database == d->database ? 2 : 0;
 }
 
-/* The worker slots of unused appliers are free, so no ordered writeset can lack them. */
+/* Uses the worker slots that permanent appliers leave.  Extra appliers end if slots run out. */
 static int
 pool_size(void)
 {

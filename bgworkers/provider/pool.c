@@ -226,6 +226,8 @@ mgrepl_pool_advance(void)
 	pool.watch_at_us = mgrepl_me.now + WATCH_US;
 	watch_shortage();
 	pool.has_spare = pool.shortage == MG_SHORT_OF_NOTHING && !mgrepl_work_lacks_slots();
+	if (!pool.has_spare)
+		mgrepl_order_dismiss_extras();
 	if (mgrepl_me.now < pool.keep_at_us)
 		return;
 	pool.keep_at_us = mgrepl_me.now + KEEP_US;

@@ -277,6 +277,25 @@ mg_pool_join_extra(mg_monitor *m, int worker, int id)
 	m->workers[worker].is_extra = true;
 }
 
+void
+mg_pool_dismiss_extras(mg_monitor *m, mg_wakes *wakes)
+{
+	for (int i = 0; i < MG_MONITOR_AHEAD; i++)
+	{
+		mg_monitor_worker *w = &m->workers[i];
+
+		if (!w->is_extra || w->stays || w->id < 0)
+			continue;
+		MG_ASSERT(i > 0);
+		w->idle = false;
+		w->retires = true;
+		if (w->busy != 0)
+			step_back(w, wakes);
+		else
+			wake(wakes, w);
+	}
+}
+
 /* Returns a place of the database, or NULL.  One that has a process is preferred. */
 static mg_monitor_worker *
 find_place(mg_monitor *m, uint32_t database)

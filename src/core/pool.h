@@ -48,6 +48,13 @@ extern uint32_t mg_pool_find_extras(mg_monitor *m, const mg_pool_limits *limits)
 extern void mg_pool_join_extra(mg_monitor *m, int worker, int id);
 
 /*
+ * Retires the extra appliers of all databases.  They give their groups back, because an earlier
+ * writeset may be waiting for one of their worker slots.  Repeat the call while slots or processes
+ * are short: an applier may join, or take a group, at the same moment.
+ */
+extern void mg_pool_dismiss_extras(mg_monitor *m, mg_wakes *wakes);
+
+/*
  * Marks one applier of each of these databases as one that stays, and unmarks all others.  Such an
  * applier still retires if its place is needed.
  */

@@ -393,6 +393,26 @@ extras_leave_places_to_other_databases(void **state)
 	mg_free(p.m);
 }
 
+static void
+a_dismissed_extra_gives_its_group_back(void **state)
+{
+	(void) state;
+	for (uint32_t database = 0; database <= 1; database++)
+	{
+		plant		p = make_lagging_plant(database, MG_POOL_SIZE);
+		mg_monitor_worker *w = &p.m->workers[database == 0 ? 0 : MG_MONITOR_POOL];
+
+		w[1].is_extra = true;
+		p.wakes.n = 0;
+		mg_pool_dismiss_extras(p.m, &p.wakes);
+		assert_false(w[0].retires || w[0].step_back);
+		assert_true(w[1].retires && w[1].step_back);
+		assert_int_equal(p.wakes.n, 1);
+		assert_int_equal(p.wakes.ids[0], w[1].id);
+		mg_free(p.m);
+	}
+}
+
 int
 main(void)
 {
@@ -406,6 +426,7 @@ main(void)
 		cmocka_unit_test(blocked_appliers_get_no_further_extras),
 		cmocka_unit_test(no_extra_starts_for_a_dependent_writeset_or_while_starts_fail),
 		cmocka_unit_test(extras_leave_places_to_other_databases),
+		cmocka_unit_test(a_dismissed_extra_gives_its_group_back),
 	};
 
 	test_seed("test_pool");

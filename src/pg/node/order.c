@@ -144,12 +144,13 @@ mgrepl_order_join_extra(int applier, int procno, int pid)
 	unlock_ring(NULL);
 }
 
-bool
-mgrepl_order_is_extra(int applier)
+void
+mgrepl_order_dismiss_extras(void)
 {
-	const volatile mg_monitor_worker *w = &mgrepl_shared->monitor.ring.workers[applier];
+	mg_wakes	wakes = {0};
 
-	return w->is_extra && !w->stays;
+	mg_pool_dismiss_extras(lock_ring(), &wakes);
+	unlock_ring(&wakes);
 }
 
 void

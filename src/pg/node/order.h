@@ -35,8 +35,8 @@ extern bool mgrepl_order_pool_stays(int applier);
 extern uint32 mgrepl_order_find_extras(const mg_pool_limits *limits);
 extern void mgrepl_order_join_extra(int applier, int procno, int pid);
 
-/* Does this applier, of any database, run only because the disk is slow? */
-extern bool mgrepl_order_is_extra(int applier);
+/* For all databases; see mg_pool_dismiss_extras(). */
+extern void mgrepl_order_dismiss_extras(void);
 
 /* The applier that this process is, or -1; a proc number alone may have passed on to another process. */
 extern int	mgrepl_order_find_applier(int procno, int pid);

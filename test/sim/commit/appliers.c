@@ -160,6 +160,8 @@ run_provider(scene *s)
 	if (s->part == PART_FAULTS)
 	{
 		s->limits.starts_fail = percent(s->w, s->limits.starts_fail ? 80 : 1);
+		if (s->limits.starts_fail)
+			mg_pool_dismiss_extras(&s->m, &s->wakes);
 		if (percent(s->w, 1))
 			s->read_us = percent(s->w, 30) ? 0 : spread(s->w, 50, 2 * MS);
 	}
