@@ -1,5 +1,5 @@
-# A node whose page reads are slow starts extra appliers, and ends them when they are idle.  It does
-# without them if it cannot fork, or if mgrepl.appliers is set.
+# A node whose page reads are slow starts extra appliers, and ends them when they are idle.  It ends
+# them if it cannot fork, and starts none if mgrepl.appliers is set.
 
 use strict;
 use warnings;
@@ -11,13 +11,12 @@ use MgProcesses;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-# Each row has its own page.
+# Row N is alone on page N.
 my $table = q{CREATE TABLE wide (id int PRIMARY KEY, n int, v char(500)) WITH (fillfactor = 10);
-	INSERT INTO wide SELECT g, 0, '' FROM generate_series(1, 700) g;};
+	INSERT INTO wide SELECT g, 0, '' FROM generate_series(0, 159) g;};
 my $c = MgCluster->new(nodes => 2, calm => 1, setup => $table,
 	conf => "autovacuum = off\nmgrepl.fc_limit = 10000\nmgrepl.verify_interval = 0\n");
 my $node = $c->node(2);
-my $gate = $node->data_dir . '/reads_wait';
 
 $c->main->sql(1, $table);
 $c->settle;
@@ -46,60 +45,93 @@ sub restart_with_slow_reads
 	return;
 }
 
-# Node 1 commits all of these updates before node 2 has read its first page.
-sub make_backlog
-{
-	my ($database, @ids) = @_;
-
-	append_to_file($gate, '');
-	local $ENV{PGOPTIONS} = $MgCluster::optimistic;
-	$database->sql(1, join '', map { "UPDATE wide SET n = n + 1 WHERE id = $_;\n" } @ids);
-	unlink $gate or die "$gate: $!";
-	return;
-}
-
 my $appliers = q{FROM pg_stat_activity
 	WHERE backend_type = 'mgrepl applier' AND datname = current_database()};
 
-restart_with_slow_reads();
-is($c->main->sql(2, "SELECT count(*) $appliers"), 1, 'an idle node has one applier for each core');
+sub has_reached
+{
+	my ($name) = @_;
+	my $seqno = $c->status(1, 'committed_seqno');
 
+	return "SELECT value::bigint >= $seqno FROM mgrepl.status WHERE name = '$name'";
+}
+
+# Node 2 receives 80 updates while it reads the page of the first.  It applies that one, measures a
+# full group of 64, and stops at the next.  Extra appliers thus wait for their turn, however late
+# they start.  Returns a function that lets the node continue.
+sub make_backlog
+{
+	my ($database, $first) = @_;
+	my @gates = map { $node->data_dir . "/page_${_}_waits" } $first, $first + 65;
+	my @updates = map { "UPDATE wide SET n = n + 1 WHERE id = $_;\n" } $first .. $first + 79;
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;
+
+	append_to_file($_, '') for @gates;
+	$database->sql(1, shift @updates);
+	$c->main->wait_sql(2, q{SELECT count(*) FROM mgrepl.activity WHERE kind = 'applier'}, 1);
+	$database->sql(1, join '', @updates);
+	$c->main->wait_sql(2, has_reached('delivered'), 't');
+	unlink $gates[0] or die "$gates[0]: $!";
+	return sub { unlink $gates[1] or die "$gates[1]: $!" };
+}
+
+restart_with_slow_reads();
+ok($c->main->wait_sql(2, "SELECT count(*) $appliers", 1), 'an idle node has one applier per core');
+
+# ---- the server cannot fork ----
+my $session = $c->main->session(2);
+
+sub wait_in_session
+{
+	my ($sql) = @_;
+
+	return MgCluster::wait_for($sql, sub { must($session, $sql) eq 't' });
+}
+
+my $permanent = must($session, "SELECT pid $appliers");
+my $continue = make_backlog($c->main, 80);
+my $has_backlog_committed = has_reached('committed_seqno');
+
+$c->main->wait_sql(2, "SELECT count(*) > 1 $appliers AND xact_start IS NOT NULL", 't');
+my $undo = MgProcesses::fail_forks(($c->processes(2))[0]);
+
+wait_in_session(q{SELECT count(pg_terminate_backend(pid)) = 0 FROM pg_stat_activity
+	WHERE backend_type = 'mgrepl applier' AND datname <> current_database()});
+{
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;
+	$c->sql(1, 'UPDATE wide SET n = n + 1 WHERE id = 159');
+}
+ok( wait_in_session("SELECT count(*) = 0 $appliers AND pid <> $permanent
+		AND wait_event IS DISTINCT FROM 'DataFileRead'"),
+	'extra appliers that wait for their turn end when a further database lacks a process');
+$continue->();
+ok(wait_in_session($has_backlog_committed), 'the permanent applier takes their writesets');
+$undo->();
+$session->quit;
+$c->settle;
+$c->wait_sql(2, q{SELECT count(*) FROM mgrepl.conditions WHERE condition = 'out_of_processes'}, 0);
+
+# ---- extra appliers start and end ----
 for my $case ([ $c->main, 'the main database' ], [ $c, 'a further database' ])
 {
 	my ($database, $name) = @$case;
 
-	make_backlog($database, 1 .. 500);
+	$continue = make_backlog($database, 0);
 	ok($database->wait_sql(2, "SELECT count(*) BETWEEN 2 AND 16 $appliers", 't'),
 		"$name gets extra appliers");
+	$continue->();
 	$c->settle;
-	is($database->sql(2, 'SELECT sum(n) FROM wide WHERE id = ANY (ARRAY[1, 250, 500])'),
-		3, '... and has the updates');
+	is($database->sql(2, 'SELECT sum(n) FROM wide WHERE id < 80'), 80, '... and has the updates');
 }
 ok($_->wait_sql(2, "SELECT count(*) <= 1 $appliers", 't'), 'idle extra appliers end')
   for $c->main, $c;
 
-# ---- the server cannot fork ----
-my $session = $c->main->session(2);
-my $undo = MgProcesses::fail_forks(($c->processes(2))[0]);
-
-make_backlog($c->main, 501 .. 600);
-$c->wait_log(2, qr/could not fork (background )?worker process/);
-must($session, 'SELECT mgrepl.wait_for_seqno(' . $c->status(1, 'committed_seqno') . ', 600000)');
-is($session->run('SELECT n FROM wide WHERE id = 600')->{out},
-	1, 'the permanent applier suffices while forks fail');
-$undo->();
-$session->quit;
-$c->wait_sql(1, q{SELECT count(*) FROM mgrepl.conditions WHERE condition = 'out_of_processes'}, 0);
-
 # ---- an explicit number ----
 $node->append_conf('postgresql.conf', 'mgrepl.appliers = 2');
 restart_with_slow_reads();
-make_backlog($c->main, 1 .. 300);
+$c->main->wait_sql(2, "SELECT count(*) $appliers", 2);
+make_backlog($c->main, 0)->();
 $c->settle;
 is($c->main->sql(2, "SELECT count(*) $appliers"), 2, 'an explicit mgrepl.appliers is the limit');
-
-# The final comparison reads every page.
-$node->restart;
-$c->wait_synced($_) for $c->all;
 
 done_testing();
