@@ -8,6 +8,9 @@
  * lock may have two only if the session of one of their hosts with the leader has ended.  The same
  * holds for a grant that misses the commits of the last holder.  A host can learn of that end much
  * later, so such a case is a suspicion, which fails the seed if it is still open at the end.
+ *
+ * A choice skips a row only if another session has held or requested it since the choice began, or
+ * has held it until a commit after the one that the choice names.  Nothing excuses an exception.
  */
 #include "sim/sim.h"
 
@@ -17,6 +20,7 @@
 
 #define SESSIONS		3
 #define HELD_MAX		8
+#define CANDIDATES_MAX	4
 #define ROWS			24
 #define HOT_ROWS		3
 #define TABLES			(HOSTS_MAX + 2)		/* table 0 is shared, and each host prefers its own */
@@ -39,6 +43,8 @@ typedef struct session
 	uint64_t	generation;		/* of its fenced locks */
 	int64_t		since_us;
 	uint64_t	passed_tag;		/* its last request that a shared row lock has passed */
+	bool		chooses;		/* its open request is a choice ... */
+	mg_seqno	seen;			/* ... with this seqno */
 	int64_t		wants_us;		/* in a scene: since then it tries to get its lock; or 0 */
 	mg_lock_ops unsent;
 } session;
@@ -75,6 +81,8 @@ struct sim_locks
 		mg_seqno	seqno;
 	}			released[KEYS];	/* by name_of() */
 	mg_seqno	written[KEYS];	/* the last unlocked write that has passed */
+	int64_t		ended_us[KEYS]; /* when a lock on the key, or a request for one, last ended */
+	mg_seqno	committed[KEYS];	/* the last commit until which the key was held */
 	int			n_suspicions;
 	struct
 	{
@@ -288,6 +296,37 @@ take_grant(world *w, int host, session *s, mg_seqno after)
 	}
 }
 
+/* Does a session other than "s" hold or request a conflicting lock on this host? */
+static bool
+is_used_by_another(const lock_host *x, const session *s, const mg_lock_op *lock)
+{
+	for (const session *other = x->sessions; other < x->sessions + SESSIONS; other++)
+		for (int k = 0; other != s && k < other->n; k++)
+			if (locks_conflict(&other->locks[k], lock))
+				return true;
+	return false;
+}
+
+static void
+check_skipped(world *w, int host, const session *s, const mg_lock_op *row)
+{
+	bool		is_busy = w->locks->ended_us[row->key] >= s->since_us ||
+		w->locks->committed[row->key] > s->seen;
+
+	for (int i = 0; i < w->n && !is_busy; i++)
+		is_busy = is_used_by_another(&w->locks->hosts[i], s, row);
+	if (!is_busy)
+		sim_fail(w, "%s skips a row that is free", w->hosts[host].name);
+	w->sum.rows_skipped++;
+}
+
+static void
+note_ended(world *w, const session *s, int first)
+{
+	for (int k = first; k < s->n; k++)
+		w->locks->ended_us[s->locks[k].key] = w->now;
+}
+
 /* ---- sessions ---- */
 
 static void
@@ -307,9 +346,15 @@ static void
 release_from(world *w, int host, session *s, int first)
 {
 	const sim_host *h = &w->hosts[host];
+	bool		commits = first == 0 && s->tag % 2 == 0 && h->running && h->node != NULL;
+	mg_lock_op	release = {.type = MG_LOCK_RELEASE};
 
 	if (first == s->n)
 		return;
+	note_ended(w, s, first);
+	s->chooses = false;
+	release.tag = s->locks[first].tag;
+	release.key = commits ? mg_node_delivered(h->node) : 0;
 	for (int k = first; k < s->n_granted && h->running && h->node != NULL; k++)
 	{
 		uint64_t	name = name_of(&s->locks[k]);
@@ -318,6 +363,7 @@ release_from(world *w, int host, session *s, int first)
 		w->locks->released[name].lock = s->locks[k];
 		w->locks->released[name].may_have_waited = s->tag > s->locks[k].tag;
 		w->locks->released[name].seqno = mg_node_delivered(h->node);
+		w->locks->committed[name] = mg_max_seqno(w->locks->committed[name], release.key);
 	}
 
 	/* The leader never learns of claims that the provider has not taken. */
@@ -328,7 +374,7 @@ release_from(world *w, int host, session *s, int first)
 		s->n--;
 	}
 	if (s->n > first)
-		send_op(w, host, s, (mg_lock_op) {.type = MG_LOCK_RELEASE,.tag = s->locks[first].tag});
+		send_op(w, host, s, release);
 	s->n = first;
 	if (s->n_granted > first)
 		s->n_granted = first;
@@ -337,11 +383,7 @@ release_from(world *w, int host, session *s, int first)
 static bool
 is_used_here(const lock_host *x, const mg_lock_op *lock)
 {
-	for (const session *s = x->sessions; s < x->sessions + SESSIONS; s++)
-		for (int k = 0; k < s->n; k++)
-			if (locks_conflict(&s->locks[k], lock))
-				return true;
-	return false;
+	return is_used_by_another(x, NULL, lock);
 }
 
 /* Returns the number of locks. */
@@ -430,6 +472,48 @@ request(world *w, int host, session *s)
 	w->sum.locks_by_lease += is_kept;
 }
 
+/* A choice needs the lock on its table, so it follows a lock on another row there. */
+static bool
+may_choose(const world *w, const session *s)
+{
+	return s->n > 0 && mg_scope_name(&s->locks[s->n - 1], MG_SCOPE_ROW) != 0 &&
+		w->locks->starved == NULL;
+}
+
+/* The candidates may repeat, and other sessions of the host may hold them. */
+static void
+request_choice(world *w, int host, session *s)
+{
+	mg_seqno	delivered = mg_node_delivered(w->hosts[host].node);
+	uint64_t	table = s->locks[s->n - 1].table;
+	uint8_t		mode = percent(w, 80) ? MG_LOCK_EXCLUSIVE : MG_LOCK_ROW_SHARE;
+
+	for (int i = 0; i < 4 * CANDIDATES_MAX && s->n < HELD_MAX &&
+		 s->n < s->n_granted + CANDIDATES_MAX; i++)
+	{
+		mg_lock_op	row = choose_row(w, host);
+
+		row.type = MG_LOCK_ACQUIRE;
+		row.mode = mode;
+		row.flags = MG_LOCK_NOWAIT;
+		s->resets[s->n] = w->locks->hosts[host].resets;
+		if (row.table == table)
+			s->locks[s->n++] = row;
+	}
+	if (s->n == s->n_granted)
+		return;
+	s->chooses = true;
+	s->seen = delivered - rnd(w, (delivered < 8 ? delivered : 8) + 1);
+	s->since_us = w->now;
+	s->locks[s->n - 1].flags |= MG_LOCK_LAST;
+	send_op(w, host, s, (mg_lock_op) {.type = MG_LOCK_CHOOSE,.key = s->seen,.tag = ++s->tag});
+	for (int k = s->n_granted; k < s->n; k++)
+	{
+		s->locks[k].tag = ++s->tag;
+		send_op(w, host, s, s->locks[k]);
+	}
+}
+
 static bool
 holds_fenced(const session *s)
 {
@@ -462,6 +546,8 @@ session_acts(world *w, int host, int k)
 	else if (s->n > HELD_MAX - 2 || (s->n > 0 && percent(w, 45)))
 		release_from(w, host, s,
 					 percent(w, 80) || s->locks[s->n - 1].kind == MG_LOCK_TABLE ? 0 : s->n - 1);
+	else if (host_works(&w->hosts[host]) && may_choose(w, s) && percent(w, 35))
+		request_choice(w, host, s);
 	else if (host_works(&w->hosts[host]))
 		request(w, host, s);
 	world_call(w, pause_us, session_acts, host, k);
@@ -532,7 +618,9 @@ locks_forget(world *w, const sim_host *h)
 	mg_lock_ops_clear(&x->replies);
 	for (session *s = x->sessions; s < x->sessions + SESSIONS; s++)
 	{
+		note_ended(w, s, 0);
 		s->n = s->n_granted = 0;
+		s->chooses = false;
 		mg_lock_ops_clear(&s->unsent);
 	}
 }
@@ -595,6 +683,31 @@ locks_publish(world *w, const sim_host *h)
 	x->fenced_until_us = mg_node_locks(h->node).fenced_until_us;
 }
 
+/*
+ * Checks the rows that a choice has skipped, and reduces it to the granted one.  Returns false if
+ * the session has released that row, as it does when the heap finds it locked.
+ */
+static bool
+take_choice(world *w, int host, session *s, const mg_lock_op *answer)
+{
+	mg_lock_op *candidates = &s->locks[s->n_granted];
+	bool		is_busy = answer->type == MG_LOCK_DENY && answer->value == MG_LOCK_BUSY;
+
+	for (uint32_t i = 0; i < answer->pid + is_busy; i++)
+		check_skipped(w, host, s, &candidates[i]);
+	if (answer->type != MG_LOCK_GRANT)
+		return true;
+	w->sum.rows_chosen++;
+	s->chooses = false;
+	candidates[0] = candidates[answer->pid];
+	candidates[0].tag = answer->tag;
+	s->n = s->n_granted + 1;
+	if (!is_used_by_another(&w->locks->hosts[host], s, candidates))
+		return true;
+	release_from(w, host, s, s->n_granted);
+	return false;
+}
+
 static void
 take_answer(world *w, int host, const mg_lock_op *op)
 {
@@ -605,6 +718,8 @@ take_answer(world *w, int host, const mg_lock_op *op)
 		return;
 	if (w->locks->starved == s)
 		w->locks->starved = NULL;
+	if (s->chooses && !take_choice(w, host, s, op))
+		return;
 	if (op->type == MG_LOCK_DENY)
 	{
 		if (op->value == MG_LOCK_DEADLOCK && mg_lock_is_escalation(&s->locks[s->n - 1]))

@@ -39,6 +39,8 @@ note(void *arg, int member, const mg_lock_op *sent)
 
 	if (op.type == MG_LOCK_GRANT || op.type == MG_LOCK_DENY)
 		f->answer = op;
+	else if (op.type == MG_LOCK_PROBE)
+		mg_lock_ops_add(&f->replies[member], &(mg_lock_op) {.type = MG_LOCK_PROBED,.tag = op.tag});
 	else if (mg_keeper_apply(f->keepers[member], &op))
 		mg_lock_ops_add(&f->replies[member], &op);
 }
@@ -405,6 +407,109 @@ an_unlocked_write_respects_a_prefix(void **state)
 	}
 }
 
+/* ---- choices ---- */
+
+/* Asks for the first free one of the rows 1 to n. */
+static void
+choose(fixture *f, int member, uint32_t slot, int n, mg_seqno seen)
+{
+	ask(f, member, (mg_lock_op) {.type = MG_LOCK_CHOOSE,.slot = slot,.key = seen});
+	for (int id = 1; id <= n; id++)
+	{
+		mg_lock_op	candidate = row(f, NO_PREFIX, (uint64_t) id, UPDATE);
+
+		candidate.slot = slot;
+		candidate.flags = MG_LOCK_NOWAIT | (id == n ? MG_LOCK_LAST : 0);
+		say(f, member, candidate);
+	}
+}
+
+static void
+expect_answer(const fixture *f, mg_lock_op_type type, uint32_t position)
+{
+	assert_int_equal(f->answer.type, type);
+	assert_int_equal(f->answer.pid, position);
+	assert_int_equal(f->answer.tag, f->tag);
+}
+
+static void
+a_choice_skips_held_rows_after_one_round_of_probes(void **state)
+{
+	fixture    *f = *state;
+
+	for (int member = 0; member < MEMBERS; member++)
+		ask(f, member, row(f, NO_PREFIX, (uint64_t) member + 1, UPDATE));
+	choose(f, 0, 1, 6, 0);
+	assert_int_equal(f->answer.type, 0);
+	send_replies(f, 0);
+	expect_answer(f, MG_LOCK_GRANT, 3);
+	assert_int_equal(f->n_replies, MEMBERS);
+	assert_int_equal(f->table->members[0].n_locks, 2);
+
+	choose(f, 1, 1, 4, 0);
+	send_replies(f, 0);
+	expect_answer(f, MG_LOCK_DENY, 3);
+	assert_int_equal(f->table->members[1].n_locks, 1);
+}
+
+static void
+a_choice_gets_a_row_whose_release_precedes_the_probe(void **state)
+{
+	fixture    *f = *state;
+
+	ask(f, 1, row(f, NO_PREFIX, 1, UPDATE));
+	choose(f, 0, 0, 3, 0);
+	release(f, 1, 7);
+	send_replies(f, 7);
+	expect_answer(f, MG_LOCK_GRANT, 0);
+	assert_int_equal(f->answer.value, 7);
+}
+
+static void
+a_choice_skips_only_commits_that_it_has_not_seen(void **state)
+{
+	fixture    *f = *state;
+
+	ask(f, 1, row(f, NO_PREFIX, 1, UPDATE));
+	say(f, 1, (mg_lock_op) {.type = MG_LOCK_RELEASE,.key = 7,.value = 9});
+	choose(f, 0, 0, 3, 6);
+	expect_answer(f, MG_LOCK_GRANT, 1);
+	choose(f, 2, 0, 3, 7);
+	expect_answer(f, MG_LOCK_GRANT, 0);
+}
+
+static void
+a_choice_gets_a_committed_row_if_the_others_are_held(void **state)
+{
+	fixture    *f = *state;
+
+	ask(f, 1, row(f, NO_PREFIX, 1, UPDATE));
+	say(f, 1, (mg_lock_op) {.type = MG_LOCK_RELEASE,.key = 7,.value = 9});
+	ask(f, 1, row(f, NO_PREFIX, 2, UPDATE));
+	choose(f, 0, 0, 2, 6);
+	send_replies(f, 9);
+	expect_answer(f, MG_LOCK_GRANT, 0);
+	assert_int_equal(f->answer.value, 9);
+}
+
+static void
+a_shared_queue_is_not_kept(void **state)
+{
+	fixture    *f = *state;
+
+	(void) use_rows(f, 0, NO_PREFIX, 100, UPDATE);
+	assert_int_equal(use_rows(f, 0, NO_PREFIX, 100, UPDATE), 0);
+	choose(f, 1, 0, 3, 0);
+	send_replies(f, 0);
+	expect_answer(f, MG_LOCK_GRANT, 0);
+	release(f, 1, 0);
+	assert_int_equal(use_rows(f, 0, NO_PREFIX, 100, UPDATE), 100);
+
+	/* The other member has stopped. */
+	(void) use_rows(f, 0, NO_PREFIX, 5000, UPDATE);
+	assert_int_equal(use_rows(f, 0, NO_PREFIX, 100, UPDATE), 0);
+}
+
 #define WITH_TABLE(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 
 int
@@ -426,6 +531,11 @@ main(void)
 		WITH_TABLE(a_forgotten_scope_costs_one_request),
 		WITH_TABLE(a_dropped_member_keeps_nothing),
 		WITH_TABLE(an_unlocked_write_respects_a_prefix),
+		WITH_TABLE(a_choice_skips_held_rows_after_one_round_of_probes),
+		WITH_TABLE(a_choice_gets_a_row_whose_release_precedes_the_probe),
+		WITH_TABLE(a_choice_skips_only_commits_that_it_has_not_seen),
+		WITH_TABLE(a_choice_gets_a_committed_row_if_the_others_are_held),
+		WITH_TABLE(a_shared_queue_is_not_kept),
 	};
 
 	test_seed("test_keep");

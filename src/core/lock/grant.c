@@ -8,30 +8,13 @@
 
 #include "core/keytable.h"
 
-/* Has the member passed on all that happened there before this moment of the table's clock? */
-static bool
-is_probed(mg_lock_table *t, int member, uint64_t since)
-{
-	mg_lock_member *m = &t->members[member];
-
-	MG_ASSERT(since != 0 && since <= t->clock);
-	if (!m->live || m->probed >= since)
-		return true;
-	if (m->probe_sent < since)
-	{
-		m->probe_sent = t->clock;
-		t->send(t->arg, member, &(mg_lock_op) {.type = MG_LOCK_PROBE,.tag = t->clock});
-	}
-	return false;
-}
-
 static bool
 are_all_probed(mg_lock_table *t, uint64_t since)
 {
 	bool		all = true;
 
 	for (int member = 0; member < MG_LOCK_MEMBERS; member++)
-		all = is_probed(t, member, since) && all;
+		all = mg_member_is_probed(t, member, since) && all;
 	return all;
 }
 
@@ -53,6 +36,8 @@ advance(mg_lock_table *t, mg_locker *locker)
 {
 	mg_lock_op	grant = {.type = MG_LOCK_GRANT,.slot = locker->slot};
 
+	if (locker->choice.is_open && !mg_choice_decide(t, locker))
+		return;
 	for (; locker->n_granted < locker->n; locker->n_granted++)
 	{
 		mg_lock    *lock = locker->locks[locker->n_granted];
@@ -83,7 +68,8 @@ advance(mg_lock_table *t, mg_locker *locker)
 		}
 		if (blocker != NULL)
 		{
-			if (is_refused || (nowait && is_probed(t, blocker->locker->member, locker->since)))
+			if (is_refused ||
+				(nowait && mg_member_is_probed(t, blocker->locker->member, locker->since)))
 				mg_locker_deny(t, locker, MG_LOCK_BUSY);
 			else if (!nowait && mg_lock_is_mutual_upgrade(lock))
 				mg_locker_deny(t, locker, MG_LOCK_DEADLOCK);
@@ -97,6 +83,7 @@ advance(mg_lock_table *t, mg_locker *locker)
 	grant.tag = locker->locks[locker->n - 1]->op.tag;
 	grant.value = locker->after;
 	grant.key = locker->visits;
+	grant.pid = locker->choice.position;
 	mg_locker_stop_waiting(t, locker);
 	t->send(t->arg, locker->member, &grant);
 }

@@ -33,6 +33,9 @@
 #define CONTEST_PRICE		2
 #define CONTESTS_MAX		6
 
+/* A queue counts as shared for so many ticks of the table's clock, or a few thousand requests. */
+#define SHARED_QUEUE_TICKS	10000
+
 static const int32_t base_thresholds[MG_SCOPE_LEVELS] = {
 	[MG_SCOPE_TABLE] = 16,
 	[MG_SCOPE_PREFIX] = 2,
@@ -106,6 +109,13 @@ note_hits(mg_lock_table *t, mg_cache_entry *entry, uint32_t reported)
 
 /* ---- visitors ---- */
 
+void
+mg_keep_note_queue(mg_lock_table *t, const mg_lock *lock)
+{
+	MG_ASSERT(lock->locker->choice.is_open);
+	mg_table_state_of(t, lock->op.table)->shared_until = t->clock + SHARED_QUEUE_TICKS;
+}
+
 /* Returns the first entry from "e" on that another member has for the scope, or NULL. */
 static mg_cache_entry *
 next_foreign(mg_cache_entry *e, const mg_lock *lock, uint64_t name)
@@ -129,14 +139,17 @@ first_foreign(const mg_lock_table *t, const mg_lock *lock, int level)
 
 /*
  * Asks a keeper for the row.  Returns true when it has reported its claims on that row.  A batch
- * would need a hole for each of its rows, so it recalls the whole scope.
+ * or a choice would need a hole for each of its rows, so it recalls the whole scope.
  */
 static bool
 take_row_from(mg_lock_table *t, mg_lock *lock, mg_cache_entry *scope)
 {
 	mg_key_strength strength = mg_mark_strength_of_lock(&lock->op);
+	bool		is_choice = lock->locker->choice.is_open;
 
-	if (scope->level == MG_SCOPE_ROW || lock->locker->n > MG_BATCH_LOCKS)
+	if (is_choice)
+		mg_keep_note_queue(t, lock);
+	if (scope->level == MG_SCOPE_ROW || lock->locker->n > MG_BATCH_LOCKS || is_choice)
 		mg_cache_recall(t, scope);
 	if (scope->is_recalled || !mg_hole_open(t, lock, scope))
 		return false;
@@ -294,6 +307,17 @@ raise_score(mg_lock_table *t, const mg_lock *lock, mg_cache_entry *entry, bool i
 						 -SCORE_MAX, SCORE_MAX);
 }
 
+/*
+ * The leader does not see which jobs a keeper takes, so it would offer them to the other members.
+ * These would then get no job, and too few of their requests would count against the keeper.
+ */
+static bool
+is_shared_queue(const mg_lock_table *t, const mg_cache_entry *entry)
+{
+	return entry->level != MG_SCOPE_ROW && entry->use == MG_USE_WRITE &&
+		t->clock < t->tables[entry->table_index].shared_until;
+}
+
 /* Counts the lock in one of its scopes.  Returns true if its member keeps that scope. */
 static bool
 note_use_at(mg_lock_table *t, const mg_lock *lock, int level, bool is_visitor)
@@ -313,6 +337,8 @@ note_use_at(mg_lock_table *t, const mg_lock *lock, int level, bool is_visitor)
 		return true;
 	}
 	raise_score(t, lock, entry, is_new_row);
+	if (is_shared_queue(t, entry))
+		return false;
 	surplus = entry->score - (entry->kept == 0 ? threshold_of(t, entry) : 0);
 	if (is_visitor)
 		contest_outer(t, lock, entry, surplus);

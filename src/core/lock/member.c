@@ -45,7 +45,8 @@ send_locks(mg_locks *locks, const mg_own_locks *own, uint32_t from)
 	{
 		mg_lock_op	op = own->ops.at[i];
 
-		op.type = i < own->n_granted ? MG_LOCK_CLAIM : MG_LOCK_ACQUIRE;
+		if (i < own->n_granted)
+			op.type = MG_LOCK_CLAIM;
 		mg_lock_channel_put(&locks->channel, &op);
 	}
 }
@@ -111,6 +112,7 @@ take_own(mg_node *node, mg_lock_op *op)
 
 	switch (op->type)
 	{
+		case MG_LOCK_CHOOSE:
 		case MG_LOCK_ACQUIRE:
 			acquire(locks, own_locks(locks, op->slot), op);
 			break;
@@ -186,6 +188,24 @@ begin_session(mg_locks *locks, uint64_t session)
 	mg_lock_op_encode(&locks->to_owner, &reset);
 }
 
+/* Reduces an open choice to the row that the answer names.  Returns false if it has no such row. */
+static bool
+keep_chosen(mg_locks *locks, mg_own_locks *own, const mg_lock_op *answer)
+{
+	mg_lock_op *request = &own->ops.at[own->n_granted];
+	uint32_t	n_candidates = own->ops.n - own->n_granted - 1;
+
+	MG_ASSERT(request->type == MG_LOCK_CHOOSE);
+	if (answer->pid >= n_candidates)
+		return false;
+	request[0] = request[1 + answer->pid];
+	request[0].tag = answer->tag;
+	request[0].flags |= MG_LOCK_LAST;
+	own->ops.n -= n_candidates;
+	locks->n_locks -= n_candidates;
+	return true;
+}
+
 /* Returns false if the request has been canceled. */
 static bool
 take_answer(mg_locks *locks, mg_lock_op *op)
@@ -193,6 +213,8 @@ take_answer(mg_locks *locks, mg_lock_op *op)
 	mg_own_locks *own = op->slot < locks->n_own ? &locks->own[op->slot] : NULL;
 
 	if (own == NULL || own->ops.n == own->n_granted || own->ops.at[own->ops.n - 1].tag != op->tag)
+		return false;
+	if (own->ops.at[own->n_granted].type == MG_LOCK_CHOOSE && !keep_chosen(locks, own, op))
 		return false;
 	if (locks->leaving_us != 0 && mg_lock_is_fenced(own->ops.at[own->ops.n - 1].kind))
 	{
@@ -230,7 +252,7 @@ receive_from_leader(mg_node *node, mg_reader *r)
 	mg_lock_channel_open(&locks->channel, r, node->now_us);
 	while (mg_lock_channel_next(&locks->channel, r, &op))
 	{
-		if (op.type < MG_LOCK_GRANT || op.type == MG_LOCK_RESET || op.type == MG_LOCK_OPENED)
+		if (op.type < MG_LOCK_GRANT || op.type == MG_LOCK_RESET || op.type >= MG_LOCK_OPENED)
 			r->bad = true;
 		else if ((op.type != MG_LOCK_GRANT && op.type != MG_LOCK_DENY) || take_answer(locks, &op))
 			mg_lock_op_encode(&locks->to_owner, &op);

@@ -85,7 +85,8 @@ typedef enum mg_lock_op_type
 	MG_LOCK_ACQUIRE = 1,		/* part of a request, which is granted in order; "value" is the
 								 * number of the database, for display */
 	MG_LOCK_CLAIM,				/* a lock that the slot already holds */
-	MG_LOCK_RELEASE,			/* the slot's locks from "tag" on, and its open request */
+	MG_LOCK_RELEASE,			/* the slot's locks from "tag" on, and its open request; "key" is
+								 * 0, or the seqno of the commit until which all were held */
 	MG_LOCK_UNLOCK,				/* one session lock, by kind, key and mode */
 	MG_LOCK_BLOCKS,				/* slot "value" waits for this slot through local locks */
 	MG_LOCK_CHECK,				/* looks for a deadlock; follows the slot's BLOCKS.
@@ -119,6 +120,16 @@ typedef enum mg_lock_op_type
 								 * scope "table" for the use "mode" */
 	MG_LOCK_FILL,				/* ends one HOLE at "key"; "value" is a seqno as in GRANT */
 	MG_LOCK_OPENED,				/* toward the leader: answers HOLE, as RETURN answers RECALL */
+
+	/*
+	 * Toward the leader, which must not run release 1.6.  It begins a request for only the first
+	 * free one of the following row locks (choice.c).  They must have MG_LOCK_NOWAIT.  "key" is a
+	 * seqno that covers the commits that were acknowledged before the statement began.
+	 *
+	 * In the answer, "pid" is the position of the granted row, or of the last busy one.  The
+	 * earlier rows are busy.  A granted row gets the last tag of the request.
+	 */
+	MG_LOCK_CHOOSE,
 	MG_LOCK_OP_COUNT
 } mg_lock_op_type;
 

@@ -243,6 +243,7 @@ mg_locker_stop_waiting(mg_lock_table *t, mg_locker *locker)
 {
 	while (locker->n > locker->n_granted)
 		free_lock(t, locker->locks[--locker->n]);
+	locker->choice = (mg_choice) {0};
 	if (!locker->waits)
 		return;
 	locker->waits = false;
@@ -258,8 +259,24 @@ mg_locker_deny(mg_lock_table *t, mg_locker *locker, mg_lock_denial why)
 
 	MG_ASSERT(locker->waits && locker->n_granted < locker->n);
 	op.tag = locker->locks[locker->n - 1]->op.tag;
+	op.pid = locker->choice.position;
 	mg_locker_stop_waiting(t, locker);
 	t->send(t->arg, locker->member, &op);
+}
+
+void
+mg_locker_reduce_request(mg_lock_table *t, mg_locker *locker, uint32_t position)
+{
+	mg_lock   **request = &locker->locks[locker->n_granted];
+	mg_lock    *remaining;
+
+	MG_ASSERT(position < locker->n - locker->n_granted);
+	remaining = request[position];
+	remaining->op.tag = locker->locks[locker->n - 1]->op.tag;
+	request[position] = request[0];
+	request[0] = remaining;
+	while (locker->n > locker->n_granted + 1)
+		free_lock(t, locker->locks[--locker->n]);
 }
 
 /* Members enforce MG_LOCKS_MAX themselves, so only a faulty one reaches twice that number. */
@@ -270,6 +287,10 @@ add_lock(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op)
 
 	if (op->mode == 0 || locker->waits || t->members[locker->member].n_locks >= 2 * MG_LOCKS_MAX ||
 		(op->type == MG_LOCK_CLAIM && locker->n > locker->n_granted))
+		return false;
+	if (locker->choice.is_open &&
+		(op->type != MG_LOCK_ACQUIRE || op->kind != MG_LOCK_ROW ||
+		 (op->flags & MG_LOCK_NOWAIT) == 0))
 		return false;
 	if (locker->n == locker->cap)
 	{
@@ -322,6 +343,21 @@ note_release(mg_lock_table *t, const mg_lock_op *lock, mg_seqno seqno)
 		raise_to(&t->released[(hash + lock->mode) % MG_RELEASED_KEYS], seqno);
 }
 
+/* For choice.c, which must not skip a new row because of its own insertion */
+static void
+note_commit(mg_lock_table *t, const mg_lock *lock, mg_seqno seqno)
+{
+	const mg_lock_op *op = &lock->op;
+
+	MG_ASSERT(lock->granted && seqno != 0);
+	if (op->kind != MG_LOCK_ROW || op->mode < MG_LOCK_SHARE_ROW_EXCLUSIVE ||
+		(op->flags & MG_LOCK_ADDS) != 0)
+		return;
+	*mg_committed_row_of(t, op->key) = (mg_committed_row) {
+		.key = op->key,.seqno = seqno,.mode = op->mode,.member = (uint8_t) lock->locker->member
+	};
+}
+
 /* Without "op", this ends all locks except those that "keep_fenced" spares. */
 static void
 release(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op, bool keep_fenced)
@@ -345,6 +381,8 @@ release(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op, bool keep_fen
 		}
 		if (op != NULL)
 			note_release(t, &lock->op, op->value);
+		if (op != NULL && op->type == MG_LOCK_RELEASE && op->key != 0)
+			note_commit(t, lock, op->key);
 		free_lock(t, lock);
 	}
 	locker->n = locker->n_granted = kept;
@@ -358,6 +396,22 @@ release(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op, bool keep_fen
 }
 
 /* ---- members ---- */
+
+bool
+mg_member_is_probed(mg_lock_table *t, int member, uint64_t since)
+{
+	mg_lock_member *m = &t->members[member];
+
+	MG_ASSERT(since != 0 && since <= t->clock);
+	if (!m->live || m->probed >= since)
+		return true;
+	if (m->probe_sent < since)
+	{
+		m->probe_sent = t->clock;
+		t->send(t->arg, member, &(mg_lock_op) {.type = MG_LOCK_PROBE,.tag = t->clock});
+	}
+	return false;
+}
 
 static void
 raise_floor(mg_lock_table *t, mg_seqno seqno)
@@ -377,6 +431,11 @@ mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op)
 		case MG_LOCK_ACQUIRE:
 		case MG_LOCK_CLAIM:
 			return add_lock(t, locker, op);
+		case MG_LOCK_CHOOSE:
+			if (locker->n > locker->n_granted)
+				return false;
+			locker->choice = (mg_choice) {.is_open = true,.seen = op->key};
+			return true;
 		case MG_LOCK_RELEASE:
 		case MG_LOCK_UNLOCK:
 			release(t, locker, op, false);

@@ -9,6 +9,7 @@
 #include "core/lock/table.h"
 
 #define MG_RELEASED_KEYS	65536
+#define MG_COMMITTED_ROWS	16384
 #define MG_LOCAL_BLOCKERS	4
 #define MG_BATCH_LOCKS		4096	/* a locker with more is too large for holes and kept rows */
 
@@ -44,6 +45,24 @@ struct mg_lock
 	uint64_t	since;			/* the table's clock when it entered the queue */
 };
 
+/* The state of a request that began with MG_LOCK_CHOOSE; all zeros for any other */
+typedef struct mg_choice
+{
+	bool		is_open;		/* the request's locks are candidates, and none is in a queue */
+	mg_seqno	seen;			/* "key" of the operation */
+	uint32_t	unprobed;		/* the members whose answer to a probe it awaits */
+	uint32_t	position;		/* of the candidate that has remained */
+} mg_choice;
+
+/* A row lock that was held until its transaction committed */
+typedef struct mg_committed_row
+{
+	uint64_t	key;
+	mg_seqno	seqno;			/* 0: unused */
+	uint8_t		mode;
+	uint8_t		member;
+} mg_committed_row;
+
 /* A slot of a member */
 struct mg_locker
 {
@@ -63,6 +82,7 @@ struct mg_locker
 	uint64_t	since;			/* the table's clock at its arrival */
 	mg_seqno	after;
 	uint64_t	visits;			/* for "key" in its GRANT */
+	mg_choice	choice;
 	bool		passes_queue;	/* to resolve a deadlock */
 	bool		delays_ddl;		/* as its last CHECK has said */
 	uint64_t	report;			/* number of its last complete list of BLOCKS */
@@ -99,6 +119,7 @@ typedef struct mg_table_state
 {
 	int32_t		locality[MG_SCOPE_LEVELS];	/* negative while members share their scopes */
 	uint8_t		contests;		/* how often a scope was recalled for an overlapping one */
+	uint64_t	shared_until;	/* the table's clock until which members share a queue here */
 	mg_seqno	released;		/* covers kept tables and prefixes, and strong table locks */
 	uint32_t	n_strong[MG_LOCK_ACCESS_EXCLUSIVE + 1]; /* held or awaited, by mode; narrow
 														 * escalations count as mode 0 */
@@ -130,6 +151,8 @@ struct mg_lock_table
 	mg_seqno	released_floor; /* of unknown keys */
 	mg_seqno	released_any;
 	mg_seqno	released[MG_RELEASED_KEYS]; /* by hash of the key, plus the mode if known */
+
+	mg_committed_row committed[MG_COMMITTED_ROWS];	/* the latest ones, by hash of the key */
 };
 
 static inline uint64_t
@@ -176,6 +199,13 @@ mg_row_released(mg_lock_table *t, uint64_t key)
 	return &t->released[mg_lock_hash(t, MG_LOCK_ROW, key) % MG_RELEASED_KEYS];
 }
 
+/* Returns the entry for this row, which may describe another one. */
+static inline mg_committed_row *
+mg_committed_row_of(mg_lock_table *t, uint64_t key)
+{
+	return &t->committed[mg_lock_hash(t, MG_LOCK_ROW, key) % MG_COMMITTED_ROWS];
+}
+
 /* Returns a seqno that covers the commits of the lock's earlier holders. */
 static inline mg_seqno
 mg_lock_released_at(mg_lock_table *t, const mg_lock_op *op)
@@ -212,6 +242,20 @@ extern void mg_lock_enqueue(mg_lock_table *t, mg_lock *lock);
 extern void mg_locker_stop_waiting(mg_lock_table *t, mg_locker *locker);
 extern void mg_locker_deny(mg_lock_table *t, mg_locker *locker, mg_lock_denial why);
 
+/* Reduces the open request to the lock at this position, which gets the last tag. */
+extern void mg_locker_reduce_request(mg_lock_table *t, mg_locker *locker, uint32_t position);
+
+/* Has the member passed on all that happened there before this moment of the table's clock? */
+extern bool mg_member_is_probed(mg_lock_table *t, int member, uint64_t since);
+
+/* ---- choice.c ---- */
+
+/*
+ * Returns true once the open choice has become an ordinary request for its first free row.
+ * Otherwise it has been denied, or must wait for other members.
+ */
+extern bool mg_choice_decide(mg_lock_table *t, mg_locker *locker);
+
 /* ---- keep.c ---- */
 
 /*
@@ -223,6 +267,9 @@ extern bool mg_keep_visit(mg_lock_table *t, mg_lock *lock);
 /* Lowers the score of an entry if another member's request in this mode conflicts with it. */
 extern void mg_keep_note_visit(mg_lock_table *t, mg_cache_entry *entry, uint8_t mode,
 							   uint64_t request);
+
+/* Notes that a choice has met another member in the lock's table. */
+extern void mg_keep_note_queue(mg_lock_table *t, const mg_lock *lock);
 
 /* Raises the scores of a granted lock's scopes, and may let its member keep one. */
 extern void mg_keep_note_use(mg_lock_table *t, const mg_lock *lock);
