@@ -19,7 +19,7 @@ use MgFunctions;
 # Statements in a transaction.  "natural" leaves the transactions as they are written below.
 our @lengths = ('natural', 1, 100, 10_000);
 
-my ($transactions, $migrations, $accounts, $zone_keys) = (16, 3, 12, 100_000);
+my ($transactions, $migrations, $accounts, $desks, $zone_keys) = (16, 3, 12, 40, 100_000);
 
 our $schema = q{
 CREATE TABLE team (id int PRIMARY KEY);
@@ -30,6 +30,7 @@ CREATE TABLE note (id serial PRIMARY KEY, owner int, seen bool NOT NULL DEFAULT 
 CREATE TABLE person (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, mail text UNIQUE);
 CREATE TABLE cart (id int PRIMARY KEY, changes int NOT NULL DEFAULT 0);
 CREATE TABLE line (id serial PRIMARY KEY, cart int REFERENCES cart ON DELETE CASCADE);
+CREATE TABLE desk (id int PRIMARY KEY, uses int NOT NULL DEFAULT 0);
 CREATE TABLE job (id serial PRIMARY KEY, zone int, done bool NOT NULL DEFAULT false);
 CREATE TABLE item (id int PRIMARY KEY, stock int NOT NULL DEFAULT 0);
 CREATE TABLE goods (tenant int, id int, sold int NOT NULL DEFAULT 0, PRIMARY KEY (tenant, id));
@@ -61,6 +62,7 @@ our $totals = q{SELECT
   (SELECT array_agg(balance ORDER BY id) FROM account), (SELECT (count(*), sum(amount)) FROM entry),
   (SELECT array_agg(n ORDER BY name) FROM counter), (SELECT (count(*), every(seen)) FROM note),
   (SELECT count(*) FROM person), (SELECT sum(changes) FROM cart), (SELECT count(*) FROM line),
+  (SELECT sum(uses) FROM desk),
   (SELECT count(*) FROM job), (SELECT sum(stock) FROM item), (SELECT array_agg(n ORDER BY zone) FROM setting),
   (SELECT count(*) FROM audit), (SELECT sum(n) FROM event), (SELECT sum(n) FROM import),
   (SELECT array_agg(sold ORDER BY tenant, id) FROM goods), (SELECT count(*) FROM sale), (SELECT sum(n) FROM tag)};
@@ -179,7 +181,12 @@ my %work = (
 		(transaction(statement('INSERT INTO job (zone) VALUES ($1), ($1)', $zone)),
 			transaction(statement('UPDATE job SET done = true WHERE id = ANY (ARRAY'
 					  . '(SELECT id FROM job WHERE zone = $1 AND NOT done ORDER BY id LIMIT $2 FOR UPDATE SKIP LOCKED))',
-					$zone, number(3))));
+					$zone, number(3))),
+
+			# There are more desks than clients, so each statement must find a free one.
+			transaction(statement('UPDATE desk SET uses = uses + 1 WHERE id = '
+					  . '(SELECT id FROM desk WHERE id BETWEEN $1 AND $2 ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED)',
+					in_zone(1), in_zone($desks))));
 	} ],
 	keyless => [ 'setting', sub {
 		transaction(rand() < 0.5 ? statement('SELECT n FROM setting WHERE zone = $1 FOR UPDATE', $zone) : (),
@@ -350,6 +357,7 @@ sub initial_rows
 	INSERT INTO team SELECT generate_series(0, $teams - 1);
 	INSERT INTO account SELECT $base + generate_series(1, $accounts) FROM $zones;
 	INSERT INTO cart SELECT $base + generate_series(1, 3) FROM $zones;
+	INSERT INTO desk SELECT $base + generate_series(1, $desks) FROM $zones;
 	INSERT INTO item SELECT $base + generate_series(1, $items) FROM $zones;
 	INSERT INTO goods SELECT $base + tenant, $base + generate_series(1, 4) FROM $zones, generate_series(1, 3) tenant;
 	INSERT INTO setting SELECT zone, 0 FROM $zones;};

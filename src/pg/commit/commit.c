@@ -515,6 +515,8 @@ pre_commit(void)
 	}
 	if (mgrepl_capture_has_statements())
 		mgrepl_names_change_by(seqno, NULL);
+	if (!is_prepared)
+		mgrepl_held_locks_note_commit(seqno);
 	count_stage_times(slot);
 	if (notifies)
 		mgrepl_notify_at_turn();

@@ -42,8 +42,10 @@
 #include "pg/capture/relation.h"
 #include "pg/catalog/ddl_reach.h"
 #include "pg/lock/cluster_locks.h"
+#include "pg/lock/first_free.h"
 #include "pg/lock/held_locks.h"
 #include "pg/lock/locks.h"
+#include "pg/lock/prospect.h"
 #include "pg/lock/table_locks.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/reservation.h"
@@ -80,6 +82,7 @@ typedef struct Feeder
 	PlanState	node;			/* must be first */
 	PlanState  *finds;
 	LockRowsState *locks;
+	MgFirstFree search;			/* in transparent mode */
 } Feeder;
 
 /* Several may have a lock on one row, and savepoints of one transaction count as several. */
@@ -130,18 +133,6 @@ key_of_row(const ExecRowMark *mark, TupleTableSlot *row, bool *skip)
 	return *skip ? 0 : mgrepl_keys_row(info->keys, row, mgrepl_locks_strength(mark->markType));
 }
 
-/* For a version that is not the newest any longer.  False: the row has left this table. */
-static bool
-fetch_successor(Relation relation, ItemPointer tid, TupleTableSlot *row)
-{
-	TableScanDesc scan = table_beginscan_tid(relation, SnapshotSelf);
-	ItemPointerData newest = *tid;
-
-	table_tuple_get_latest_tid(scan, &newest);
-	table_endscan(scan);
-	return !ItemPointerEquals(&newest, tid) && table_tuple_fetch_row_version(relation, &newest, SnapshotAny, row);
-}
-
 /* Of the version that PostgreSQL would lock now.  An UPDATE can change the key, and does in a table without one. */
 static mg_key
 key_of_newest(const ExecRowMark *mark, ItemPointer tid, bool *skip)
@@ -150,7 +141,8 @@ key_of_newest(const ExecRowMark *mark, ItemPointer tid, bool *skip)
 	mg_key		key = 0;
 
 	*skip = false;
-	if (fetch_successor(mark->relation, tid, row) || table_tuple_fetch_row_version(mark->relation, tid, SnapshotAny, row))
+	if (mgrepl_fetch_successor(mark->relation, tid, row) ||
+		table_tuple_fetch_row_version(mark->relation, tid, SnapshotAny, row))
 		key = key_of_row(mark, row, skip);
 	ExecDropSingleTupleTableSlot(row);
 	return key;
@@ -187,26 +179,6 @@ reserve_row(const ExecRowMark *mark, ItemPointer tid)
 	return false;
 }
 
-/* Which row of the mark's table `slot` was made from.  False: none, as with another partition or an outer join. */
-static bool
-marked_row(const ExecAuxRowMark *aux, TupleTableSlot *slot, ItemPointer tid)
-{
-	const ExecRowMark *mark = aux->rowmark;
-	Datum		value;
-	bool		isnull;
-
-	if (mark->rti != mark->prti)
-	{
-		value = ExecGetJunkAttribute(slot, aux->toidAttNo, &isnull);
-		if (isnull || DatumGetObjectId(value) != mark->relid)
-			return false;
-	}
-	value = ExecGetJunkAttribute(slot, aux->ctidAttNo, &isnull);
-	if (!isnull)
-		*tid = *(ItemPointer) DatumGetPointer(value);
-	return !isnull;
-}
-
 static bool
 reserve_marked(const LockRowsState *state, TupleTableSlot *slot)
 {
@@ -217,82 +189,52 @@ reserve_marked(const LockRowsState *state, TupleTableSlot *slot)
 		const ExecAuxRowMark *aux = lfirst(cell);
 		ItemPointerData tid;
 
-		if (marked_row(aux, slot, &tid) && mgrepl_locks_may_travel(aux->rowmark->relation) && !reserve_row(aux->rowmark, &tid))
+		if (mgrepl_marked_row(aux, slot, &tid) && mgrepl_locks_may_travel(aux->rowmark->relation) &&
+			!reserve_row(aux->rowmark, &tid))
 			return false;
 	}
 	return true;
 }
 
-typedef enum Prospect
+static bool
+reserve_in_own_context(const LockRowsState *state, TupleTableSlot *slot)
 {
-	ROW_MAY_BE_WANTED = 0,
-	ROW_IS_UNWANTED,			/* its newest version does not meet the query's conditions */
-	ROW_IS_GONE					/* PostgreSQL passes over it, or says that it has moved to another partition */
-} Prospect;
+	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "mgrepl cluster locks",
+												  ALLOCSET_SMALL_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(context);
+	bool		is_reserved = reserve_marked(state, slot);
 
-/* The second look that READ COMMITTED takes at changed rows once they are locked, taken before any lock. */
-static Prospect
-look_ahead(LockRowsState *state, TupleTableSlot *slot)
-{
-	EPQState   *recheck = &state->lr_epqstate;
-	bool		changed = false;
-	ListCell   *cell;
-
-	if (IsolationUsesXactSnapshot())
-		return ROW_MAY_BE_WANTED;
-	foreach(cell, state->lr_arowMarks)
-	{
-		const ExecAuxRowMark *aux = lfirst(cell);
-		const ExecRowMark *mark = aux->rowmark;
-		TupleTableSlot *row = ExecClearTuple(EvalPlanQualSlot(recheck, mark->relation, mark->rti));
-		ItemPointerData tid;
-
-		if (!marked_row(aux, slot, &tid))
-			continue;
-
-		/* FOR KEY SHARE returns the old version of a row whose key has stayed. */
-		if (mark->markType == ROW_MARK_KEYSHARE || !mgrepl_locks_may_travel(mark->relation))
-			return ROW_MAY_BE_WANTED;
-		if (table_tuple_fetch_row_version(mark->relation, &tid, SnapshotSelf, row))
-			continue;
-		if (!fetch_successor(mark->relation, &tid, row))
-			return ROW_IS_GONE;
-		changed = true;
-	}
-	if (!changed)
-		return ROW_MAY_BE_WANTED;
-	EvalPlanQualBegin(recheck);
-	EvalPlanQualSetSlot(recheck, slot);
-	slot = EvalPlanQualNext(recheck);
-	return TupIsNull(slot) ? ROW_IS_UNWANTED : ROW_MAY_BE_WANTED;
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(context);
+	return is_reserved;
 }
 
 static TupleTableSlot *
 feed(PlanState *node)
 {
 	Feeder	   *feeder = (Feeder *) node;
-	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "mgrepl cluster locks", ALLOCSET_SMALL_SIZES);
-	TupleTableSlot *slot;
-	bool		found;
 
-	do
+	for (;;)
 	{
-		MemoryContext caller;
-		Prospect	prospect;
+		TupleTableSlot *slot;
+		MgProspect	prospect;
 
 		CHECK_FOR_INTERRUPTS();
 		slot = ExecProcNode(feeder->finds);
 		if (TupIsNull(slot))
-			break;
-		prospect = look_ahead(feeder->locks, slot);
-		caller = MemoryContextSwitchTo(context);
-		found = prospect == ROW_IS_GONE ||
-			(prospect == ROW_MAY_BE_WANTED && (mgrepl_is_transparent() || reserve_marked(feeder->locks, slot)));
-		MemoryContextSwitchTo(caller);
-		MemoryContextReset(context);
-	} while (!found);
-	MemoryContextDelete(context);
-	return slot;
+			return slot;
+		prospect = mgrepl_row_prospect(feeder->locks, slot, true);
+		if (prospect == MG_ROW_IS_GONE)
+			return slot;
+		if (prospect != MG_ROW_MAY_BE_WANTED)
+			continue;
+		if (mgrepl_is_transparent())
+			slot = mgrepl_first_free_choose(&feeder->search, slot);
+		else if (!reserve_in_own_context(feeder->locks, slot))
+			continue;
+		if (slot != NULL)
+			return slot;
+	}
 }
 
 static bool
@@ -314,6 +256,9 @@ mgrepl_cluster_locks_next(LockRowsState *state, ExecProcNodeMtd lock_rows)
 
 	if (!mgrepl_cluster_locks_apply() && !(mgrepl_held_locks_apply() && skips_locked(state)))
 		return lock_rows(&state->ps);
+
+	if (mgrepl_is_transparent())
+		mgrepl_first_free_begin(&feeder.search, state);
 
 	/* An error ends the query, and nothing looks at its nodes any more. */
 	feeder.node.type = T_ResultState;	/* a tag that all versions have */

@@ -38,7 +38,8 @@ extern void mgrepl_cluster_locks_check(void);
 
 /*
  * What the node does by its own function `lock_rows`, with each row reserved before if that applies.
- * In transparent mode, SKIP LOCKED passes over outdated rows without asking the cluster.
+ * In transparent mode, SKIP LOCKED passes over outdated rows without asking the cluster.  It
+ * asks for the first free one of the others (first_free.h).
  */
 extern TupleTableSlot *mgrepl_cluster_locks_next(LockRowsState *state, ExecProcNodeMtd lock_rows);
 

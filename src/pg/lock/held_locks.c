@@ -70,6 +70,7 @@ static uint32 restarts;			/* ... and MgLockShared.restarts before the first */
 static uint32 ahead_at = 0;		/* locks for rows not reached yet follow this one ... */
 static uint32 ahead_end = 0;	/* ... up to here */
 static bool is_ahead_released = false;
+static uint64 commit_seqno = 0; /* see mgrepl_held_locks_note_commit() */
 static HTAB *session_keys = NULL;
 
 bool
@@ -147,7 +148,7 @@ pop_to(uint32 mark)
 {
 	if (mark >= n_held)
 		return;
-	mgrepl_lock_release_from(stack[mark].tag);
+	mgrepl_lock_release_from(stack[mark].tag, commit_seqno);
 	ahead_end = Min(ahead_end, mark);
 	while (n_held > mark)
 	{
@@ -183,31 +184,30 @@ add_to_batch(Batch *batch, HeldKey *key, mg_lock_mode mode, bool wait)
 	};
 }
 
-static MgLockResult
-request_batch(Batch *batch)
+static void
+reserve_stack(int n)
 {
-	MgLockResult result;
-	int			n = batch->n;
+	uint32		cap = Max(n_held + n, Max(LOCKS_KEPT, 2 * cap_held));
 
-	if (n == 0)
-		return MG_LOCK_RESULT_GRANTED;
-	if (n_held + n > cap_held)
-	{
-		uint32		cap = Max(n_held + n, Max(LOCKS_KEPT, 2 * cap_held));
+	if (n_held + n <= cap_held)
+		return;
+	stack = stack == NULL ? MemoryContextAlloc(TopMemoryContext, cap * sizeof(HeldLock)) :
+		repalloc_huge(stack, cap * sizeof(HeldLock));
+	cap_held = cap;
+}
 
-		stack = stack == NULL ? MemoryContextAlloc(TopMemoryContext, cap * sizeof(HeldLock)) :
-			repalloc_huge(stack, cap * sizeof(HeldLock));
-		cap_held = cap;
-	}
-	batch->n = 0;
-	result = mgrepl_lock_request(batch->locks, n);
+/* Records that the batch's locks from "first" up to "end" have been granted. */
+static void
+push_granted(const Batch *batch, int first, int end)
+{
 	if (!holds_explicit_locks())
 		restarts = pg_atomic_read_u32(&mgrepl_lock_shared->restarts);
-	for (int i = 0; i < n && result == MG_LOCK_RESULT_GRANTED; i++)
+	for (int i = first; i < end; i++)
 	{
 		const mg_lock_op *lock = &batch->locks[i];
 		HeldKey    *table = lock->kind == MG_LOCK_ROW ? batch->tables[i] : NULL;
 
+		batch->keys[i]->position = n_held;
 		stack[n_held++] = (HeldLock) {
 			batch->keys[i], table, lock->tag, GetCurrentSubTransactionId(), lock->mode
 		};
@@ -217,6 +217,21 @@ request_batch(Batch *batch)
 		n_fenced += mg_lock_is_fenced(lock->kind);
 	}
 	mgrepl_lock_budget_report(n_explicit);
+}
+
+static MgLockResult
+request_batch(Batch *batch)
+{
+	MgLockResult result;
+	int			n = batch->n;
+
+	if (n == 0)
+		return MG_LOCK_RESULT_GRANTED;
+	reserve_stack(n);
+	batch->n = 0;
+	result = mgrepl_lock_request(batch->locks, n);
+	if (result == MG_LOCK_RESULT_GRANTED)
+		push_granted(batch, 0, n);
 	return result;
 }
 
@@ -528,10 +543,70 @@ mgrepl_hold_row_keys(const mg_row_key *rows, int n, mg_lock_mode mode, bool wait
 	return request_rows(&batch);
 }
 
+/* Removes the entries of the rows that are not held, because a statement can try any number. */
+static void
+forget_unheld(const mg_row_key *rows, int n)
+{
+	for (int i = 0; i < n; i++)
+	{
+		const HeldKey *row = find(keys, row_name(&rows[i]));
+
+		if (row != NULL && row->modes == 0)
+			(void) hash_search(keys, &row->name, HASH_REMOVE, NULL);
+	}
+}
+
 /*
- * Takes the weakest lock on the values and releases it.  Their entries are removed, because a
- * statement can check any number of rows.
+ * A row that the transaction holds in any mode is excluded.  The leader would take a session of
+ * this node that waits for it as its holder.
  */
+bool
+mgrepl_row_is_candidate(const mg_row_key *row)
+{
+	const HeldKey *table = find(keys, (LockName) {row->table, MG_LOCK_TABLE, 0});
+
+	return table != NULL && covers(table, MG_LOCK_ROW_SHARE) && !needs_no_row_locks(table) &&
+		n_escalations == 0 && !holds_at_least(find(keys, row_name(row)), MG_LOCK_ACCESS_SHARE) &&
+		mgrepl_lock_budget(n_explicit) == MG_BUDGET_AVAILABLE;
+}
+
+bool
+mgrepl_row_is_kept(const mg_row_key *row)
+{
+	mg_lock_op	lock = {
+		.kind = MG_LOCK_ROW,.mode = mg_lock_mode_of_row(row->key),.prefix = row->prefix,
+		.key = mg_key_get_hash(row->key),.table = row->table
+	};
+	mg_seqno	after = 0;
+
+	return mg_keeper_allows(mgrepl_keeper, &lock, &after, NULL);
+}
+
+bool
+mgrepl_hold_first_free(const mg_row_key *rows, int n, uint64 seen, int *n_busy)
+{
+	MgLockResult result;
+	Batch		batch;
+	int			position;
+
+	batch.n = 0;
+	for (int i = 0; i < n; i++)
+	{
+		batch.table = find(keys, (LockName) {rows[i].table, MG_LOCK_TABLE, 0});
+		add_to_batch(&batch, enter(&keys, row_name(&rows[i])), mg_lock_mode_of_row(rows[i].key),
+					 false);
+		batch.locks[i].prefix = rows[i].prefix;
+	}
+	reserve_stack(1);
+	result = mgrepl_lock_choose(batch.locks, n, seen, &position);
+	if (result == MG_LOCK_RESULT_GRANTED)
+		push_granted(&batch, position, position + 1);
+	forget_unheld(rows, n);
+	*n_busy = check_result(result, MG_LOCK_ROW) ? position : position + 1;
+	return result == MG_LOCK_RESULT_GRANTED;
+}
+
+/* Takes the weakest lock on the values and releases it. */
 static bool
 probe_values(const mg_row_key *values, int n, bool wait)
 {
@@ -539,13 +614,7 @@ probe_values(const mg_row_key *values, int n, bool wait)
 	bool		are_free = mgrepl_hold_row_keys(values, n, MG_LOCK_ACCESS_SHARE, wait);
 
 	mgrepl_held_rows_release(mark);
-	for (int i = 0; i < n; i++)
-	{
-		const HeldKey *value = find(keys, row_name(&values[i]));
-
-		if (value != NULL && value->modes == 0)
-			(void) hash_search(keys, &value->name, HASH_REMOVE, NULL);
-	}
+	forget_unheld(values, n);
 	return are_free;
 }
 
@@ -641,7 +710,7 @@ mgrepl_await_lockers(uint64 table, mg_lock_mode mode)
 	MgLockResult result = mgrepl_lock_request(&barrier, 1);
 
 	if (result == MG_LOCK_RESULT_GRANTED)
-		mgrepl_lock_release_from(barrier.tag);
+		mgrepl_lock_release_from(barrier.tag, 0);
 	(void) check_result(result, MG_LOCK_TABLE);
 }
 
@@ -836,13 +905,20 @@ mgrepl_held_locks_roll_back(SubTransactionId from)
 }
 
 void
+mgrepl_held_locks_note_commit(uint64 seqno)
+{
+	commit_seqno = seqno;
+}
+
+void
 mgrepl_held_locks_release(void)
 {
 	uint32		n = n_held;
 
+	pop_to(0);
+	commit_seqno = 0;
 	if (keys == NULL || hash_get_num_entries(keys) == 0)
 		return;
-	pop_to(0);
 
 	/* Removing a few entries is cheaper than a new table, but only the stack can name them. */
 	for (uint32 i = 0; i < n && n <= LOCKS_KEPT; i++)

@@ -43,6 +43,18 @@ extern void mgrepl_try_rows(const mg_row_key *rows, int n, const mg_row_key *ref
 extern bool mgrepl_hold_row_keys(const mg_row_key *rows, int n, mg_lock_mode mode, bool wait);
 
 /*
+ * Locks the first of these rows that no other transaction holds, and sets *n_busy to the number of
+ * rows before it.  Returns false if it has locked none; the rows from *n_busy on are then
+ * undecided.  mgrepl_lock_choose() explains "seen", and limits n.
+ *
+ * Each row must be a candidate: it needs a lock of its own, which the budget permits.  A row that
+ * this node keeps needs no request, unless it is recalled after the third function has returned.
+ */
+extern bool mgrepl_hold_first_free(const mg_row_key *rows, int n, uint64 seen, int *n_busy);
+extern bool mgrepl_row_is_candidate(const mg_row_key *row);
+extern bool mgrepl_row_is_kept(const mg_row_key *row);
+
+/*
  * Waits for the transactions of other nodes that add or free these unique values of one table,
  * until they are committed on this node.  Keeps no lock on the values.
  */
@@ -116,6 +128,9 @@ extern void mgrepl_held_locks_release_to(uint32 mark);
  */
 extern void mgrepl_held_table_follows(Oid relid);
 extern void mgrepl_held_table_unlocked(Oid relid);
+
+/* The transaction is certain to commit with this seqno, and keeps its locks until then. */
+extern void mgrepl_held_locks_note_commit(uint64 seqno);
 
 /* At the end of a subtransaction that is rolled back, and of a transaction.  Neither fails. */
 extern void mgrepl_held_locks_roll_back(SubTransactionId from);

@@ -44,11 +44,16 @@ static bool is_fenced = false;
 
 /* ---- the slot ---- */
 
-/* What the provider has not taken is withdrawn, except claims that protect an abandoned commit. */
+/*
+ * What the provider has not taken is withdrawn, except claims that protect an abandoned commit.
+ * Merged releases name no commit, because their locks have not ended together.
+ */
 static void
-release(uint64 tag, uint8 flags)
+release(uint64 tag, uint8 flags, uint64 commit)
 {
-	mg_lock_op	op = {.type = MG_LOCK_RELEASE,.flags = flags,.slot = MgMyProcno(),.tag = tag};
+	mg_lock_op	op = {
+		.type = MG_LOCK_RELEASE,.flags = flags,.slot = MgMyProcno(),.tag = tag,.key = commit
+	};
 	mg_lock_op *last;
 	bool		protects;
 	bool		tells;
@@ -64,7 +69,10 @@ release(uint64 tag, uint8 flags)
 		(last != NULL && (!mg_lock_op_is_lock(last) || last->tag >= tag));
 	if (tells && last != NULL && last->type == MG_LOCK_RELEASE &&
 		(last->flags == flags || (last->tag <= 1 && last->flags == MG_LOCK_SESSION)))
+	{
 		last->tag = Min(last->tag, tag);
+		last->key = 0;
+	}
 	else if (tells)
 		slot->ops[slot->n++] = op;
 	SpinLockRelease(&slot->mutex);
@@ -76,7 +84,7 @@ static void
 release_at_exit(int code, Datum arg)
 {
 	slot->waits_since = 0;
-	release(1, MG_LOCK_SESSION);
+	release(1, MG_LOCK_SESSION, 0);
 	mgrepl_lock_fence_forget();
 }
 
@@ -197,7 +205,7 @@ may_claim(const mg_lock_op *locks, int n, uint64 *after)
 	int			n_kept[MG_SCOPE_LEVELS] = {0};
 
 	if (mg_lock_is_fenced(locks[0].kind) || mg_lock_is_strong(&locks[0]) ||
-		(locks[0].flags & MG_LOCK_BARRIER) != 0 ||
+		locks[0].type == MG_LOCK_CHOOSE || (locks[0].flags & MG_LOCK_BARRIER) != 0 ||
 		(locks[0].kind == MG_LOCK_TABLE &&
 		 (pg_atomic_read_u32(&state->strong_modes) & mg_lock_conflicts(locks[0].mode)) != 0))
 		return false;
@@ -224,7 +232,8 @@ may_claim(const mg_lock_op *locks, int n, uint64 *after)
 static void
 append(mg_lock_op *lock, mg_lock_op_type type)
 {
-	lock->type = type;
+	if (lock->type != MG_LOCK_CHOOSE)
+		lock->type = type;
 	lock->slot = MgMyProcno();
 	lock->pid = MyProc->lockGroupLeader != NULL ? MyProc->lockGroupLeader->pid : MyProcPid;
 	lock->value = database;
@@ -297,7 +306,7 @@ post_pieces(mg_lock_op *locks, int n, uint64 *after)
 	}
 	PG_CATCH();
 	{
-		release(first_tag, 0);
+		release(first_tag, 0, 0);
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
@@ -359,6 +368,7 @@ typedef struct Request
 	uint64		after;
 	uint64		generation;
 	MgLockResult result;
+	int			position;		/* of the candidate that the answer to a choice names */
 } Request;
 
 /*
@@ -458,6 +468,7 @@ wait_for_answer(Request *request)
 		else
 			sleep_for(Min(CHECK_MS, (long) (check_us - now_us) / 1000 + 1), request->since_us);
 	}
+	request->position = (int) answer.pid;
 	if (answer.type == MG_LOCK_GRANT)
 		take_grant(request, &answer);
 	else if (answer.value == MG_LOCK_FULL)
@@ -495,7 +506,7 @@ wait_for_commits(Request *request)
 static void
 abandon(const Request *request)
 {
-	release(request->locks[0].tag, request->locks[0].flags & MG_LOCK_SESSION);
+	release(request->locks[0].tag, request->locks[0].flags & MG_LOCK_SESSION, 0);
 }
 
 /* The last holder may have been on this node, and have abandoned a commit (core/trx.h). */
@@ -575,6 +586,30 @@ accept_fenced(const Request *request)
 	return true;
 }
 
+static MgLockResult
+run_request(Request *request)
+{
+	for (;;)
+	{
+		bool		claims;
+		bool		answered;
+
+		request->restarts = pg_atomic_read_u32(&mgrepl_lock_shared->restarts);
+		claims = post(request->locks, request->n, &request->after);
+		if (claims && mgrepl_order_committed() >= request->after)
+			return MG_LOCK_RESULT_GRANTED;
+		start_timeout(request);
+		answered = complete_or_abandon(request, claims);
+		if (answered && request->result == MG_LOCK_RESULT_GRANTED &&
+			(!mg_lock_is_fenced(request->locks[0].kind) || accept_fenced(request)))
+			return MG_LOCK_RESULT_GRANTED;
+		abandon(request);
+		if (request->result != MG_LOCK_RESULT_GRANTED || gives_up(request))
+			return request->result;
+		sleep_for(LEASE_CHECK_MS, request->since_us);
+	}
+}
+
 MgLockResult
 mgrepl_lock_request(mg_lock_op *locks, int n)
 {
@@ -584,31 +619,34 @@ mgrepl_lock_request(mg_lock_op *locks, int n)
 	attach();
 	if (locks[0].kind == MG_LOCK_TABLE && (locks[0].flags & MG_LOCK_IF_FREE) != 0)
 		return claim_if_free(locks) ? MG_LOCK_RESULT_GRANTED : MG_LOCK_RESULT_BUSY;
-	for (;;)
-	{
-		bool		claims;
-		bool		answered;
+	return run_request(&request);
+}
 
-		request.restarts = pg_atomic_read_u32(&mgrepl_lock_shared->restarts);
-		claims = post(locks, n, &request.after);
-		if (claims && mgrepl_order_committed() >= request.after)
-			return MG_LOCK_RESULT_GRANTED;
-		start_timeout(&request);
-		answered = complete_or_abandon(&request, claims);
-		if (answered && request.result == MG_LOCK_RESULT_GRANTED &&
-			(!mg_lock_is_fenced(locks[0].kind) || accept_fenced(&request)))
-			return MG_LOCK_RESULT_GRANTED;
-		abandon(&request);
-		if (request.result != MG_LOCK_RESULT_GRANTED || gives_up(&request))
-			return request.result;
-		sleep_for(LEASE_CHECK_MS, request.since_us);
-	}
+StaticAssertDecl(MG_LOCK_CANDIDATES_MAX < MG_LOCK_SLOT_PIECE, "a choice is posted in one piece");
+
+MgLockResult
+mgrepl_lock_choose(mg_lock_op *candidates, int n, uint64 seen, int *position)
+{
+	mg_lock_op	ops[1 + MG_LOCK_CANDIDATES_MAX];
+	Request		request = {.locks = ops,.n = 1 + n,.busy_us = MG_NO_DEADLINE};
+	MgLockResult result;
+
+	MG_ASSERT(n > 0 && n <= MG_LOCK_CANDIDATES_MAX);
+	attach();
+	ops[0] = (mg_lock_op) {
+		.type = MG_LOCK_CHOOSE,.flags = MG_LOCK_NOWAIT,.key = seen,.table = candidates[0].table
+	};
+	memcpy(ops + 1, candidates, n * sizeof(mg_lock_op));
+	result = run_request(&request);
+	*position = request.position;
+	candidates[*position].tag = ops[n].tag;
+	return result;
 }
 
 void
-mgrepl_lock_release_from(uint64 tag)
+mgrepl_lock_release_from(uint64 tag, uint64 commit)
 {
-	release(tag, 0);
+	release(tag, 0, commit);
 }
 
 void

@@ -14,6 +14,7 @@
 #include "core/lock/op.h"
 
 #define MG_LOCK_REQUEST_MAX		1025	/* a table and 1,024 rows */
+#define MG_LOCK_CANDIDATES_MAX	128
 
 /*
  * With this flag, a weak table lock is taken only if that needs no request and no wait.  Rows are
@@ -38,6 +39,12 @@ typedef enum MgLockResult
 extern MgLockResult mgrepl_lock_request(mg_lock_op *locks, int n);
 
 /*
+ * Takes the first of these row locks that is free; see MG_LOCK_CHOOSE, also for "seen".  Sets
+ * *position to the granted candidate, which gets its tag, or to the last busy one.
+ */
+extern MgLockResult mgrepl_lock_choose(mg_lock_op *candidates, int n, uint64 seen, int *position);
+
+/*
  * If not NULL, a local lock that was taken only for the request.  If giving it up resolves a
  * deadlock, the request ends as busy; the caller must then release that lock and start again.
  */
@@ -59,8 +66,11 @@ extern bool mgrepl_lock_meets_escalation(uint64 table);
 /* Counts the requests that this session has sent to the leader. */
 extern uint64 mgrepl_lock_round_trips;
 
-/* Ends the transaction's locks from this tag on.  Neither waits nor fails. */
-extern void mgrepl_lock_release_from(uint64 tag);
+/*
+ * Ends the transaction's locks from this tag on.  "commit" is its seqno if it has committed, and
+ * otherwise 0.  Neither waits nor fails.
+ */
+extern void mgrepl_lock_release_from(uint64 tag, uint64 commit);
 
 /*
  * Call before a writeset with notifications is sent, and after the transaction's locks have ended.

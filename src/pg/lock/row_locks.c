@@ -10,6 +10,7 @@
 #include "access/multixact.h"
 #include "access/tableam.h"
 #include "access/xact.h"
+#include "catalog/pg_am.h"
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
 #include "storage/procarray.h"
@@ -41,6 +42,18 @@ static const TupleTableSlot *speculative_row = NULL;
 static uint32 speculative_mark;
 
 static TimestampTz deferring_statement = 0;
+
+/* A name under which a row has been locked, and the transaction's locks before that */
+typedef struct HeldName
+{
+	mg_key		key;			/* 0: none */
+	uint32		mark;
+} HeldName;
+
+static const HeldName no_name = {.mark = PG_UINT32_MAX};
+
+/* See mgrepl_row_locks_adopt(). */
+static HeldName adopted = {.mark = PG_UINT32_MAX};
 
 bool
 mgrepl_row_locks_apply(Relation rel)
@@ -404,25 +417,41 @@ key_of_newest(MgRowLocks *work, ItemPointerData tid, mg_key_strength strength)
 
 /* The last holder may have changed the key, so the row is looked up again after each request. */
 static bool
-lock_newest(MgRowLocks *work, ItemPointerData tid, mg_key_strength strength, bool wait)
+lock_newest(MgRowLocks *work, ItemPointerData tid, mg_key_strength strength, bool wait,
+			HeldName held)
 {
-	mg_key		held = 0;
-	uint32		mark = PG_UINT32_MAX;
-
-	for (mg_row_key key; (key = key_of_newest(work, tid, strength)).key != 0; held = key.key)
+	for (mg_row_key key; (key = key_of_newest(work, tid, strength)).key != 0; held.key = key.key)
 	{
 		/* Updates may have led back to the same content, by way of other names. */
-		if (key.key == held)
+		if (key.key == held.key)
 			return !work->by_content ||
 				lock_updated_rows(work, mgrepl_keys_table(work->keys), wait);
-		mgrepl_held_rows_release(mark); /* the outdated key */
-		mark = mgrepl_held_locks_mark();
+		mgrepl_held_rows_release(held.mark);	/* the outdated key */
+		held.mark = mgrepl_held_locks_mark();
 		if (!stays_unlocked(work) && !hold(work, MG_LOCK_ROW_SHARE, wait))
 			return false;
-		if (mgrepl_held_locks_mark() == mark)
+		if (mgrepl_held_locks_mark() == held.mark)
 			break;
 	}
 	return true;
+}
+
+bool
+mgrepl_row_locks_name(Relation rel, ItemPointer tid, mg_key_strength strength, mg_row_key *name)
+{
+	MgRowLocks	work;
+
+	if (rel->rd_rel->relam != HEAP_TABLE_AM_OID || !begin_work(&work, rel))
+		return false;
+	*name = key_of_newest(&work, *tid, strength);
+	end_work(&work);
+	return name->key != 0 && !work.by_content && work.list.n == 1;
+}
+
+void
+mgrepl_row_locks_adopt(mg_key name, uint32 mark)
+{
+	adopted = (HeldName) {name, mark};
 }
 
 TM_Result
@@ -430,15 +459,19 @@ mgrepl_row_locks_lock(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTab
 					  CommandId command, LockTupleMode mode, LockWaitPolicy policy, uint8 flags,
 					  TM_FailureData *failure)
 {
-	uint32		mark = mgrepl_held_locks_mark();
+	HeldName	held = adopted;
+	uint32		mark = Min(held.mark, mgrepl_held_locks_mark());
 	TM_Result	result;
 	MgRowLocks	work;
 	bool		checks_key = mode == LockTupleKeyShare && InNoForceRLSOperation();
 
+	adopted = no_name;
 	while (begin_work(&work, rel))
 	{
-		bool		granted = lock_newest(&work, *tid, strength_of(mode), policy == LockWaitBlock);
+		bool		granted = lock_newest(&work, *tid, strength_of(mode), policy == LockWaitBlock,
+										  held);
 
+		held = no_name;
 		end_work(&work);
 		if (!granted && policy == LockWaitError)
 			ereport(ERROR,
@@ -468,7 +501,7 @@ mgrepl_row_locks_lock(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTab
 	if (result == TM_Ok && failure->traversed && policy == LockWaitBlock &&
 		begin_work(&work, rel))
 	{
-		(void) lock_newest(&work, row->tts_tid, strength_of(mode), true);
+		(void) lock_newest(&work, row->tts_tid, strength_of(mode), true, no_name);
 		end_work(&work);
 	}
 	return release_if_gone(result, mark);

@@ -50,6 +50,19 @@ extern TM_Result mgrepl_row_locks_lock(Relation rel, ItemPointer tid, Snapshot s
 									   LockWaitPolicy policy, uint8 flags, TM_FailureData *failure);
 
 /*
+ * Finds the name that the function above would lock.  Returns false unless there is exactly one,
+ * and it does not depend on the row's whole content.
+ */
+extern bool mgrepl_row_locks_name(Relation rel, ItemPointer tid, mg_key_strength strength,
+								  mg_row_key *name);
+
+/*
+ * The caller has locked this name since "mark", for the next call of mgrepl_row_locks_lock().  That
+ * call releases it if the row is gone, renamed or busy.  Nothing may fail before that call.
+ */
+extern void mgrepl_row_locks_adopt(mg_key name, uint32 mark);
+
+/*
  * Waits for the transactions of other nodes that free this existing row's value in one of the
  * arbiter indexes.  Returns false if the table's rows get no locks.  Otherwise the caller must read
  * the row again.

@@ -38,6 +38,8 @@
 	  "times that a key needed no lock request because it had a new UUID") \
 	X(SHORTCUT_LOCK_AHEAD, "shortcut_lock_ahead", \
 	  "batches of rows that were locked before their statement reached them") \
+	X(SHORTCUT_FIRST_FREE, "shortcut_first_free", \
+	  "requests of SKIP LOCKED for the first free row of several") \
 	X(SHORTCUT_REFERENCED_ROWS, "shortcut_referenced_rows", \
 	  "times that referenced rows were locked together with the referencing ones") \
 	X(SHORTCUT_ESCALATION, "shortcut_escalation", \

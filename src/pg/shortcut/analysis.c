@@ -56,6 +56,101 @@ add_traits(Analysis *analysis, uint32 traits)
 	return (analysis->traits & analysis->forbidden) != 0;
 }
 
+/* ---- errors ---- */
+
+/* A leakproof function raises no error that depends on its arguments. */
+static bool
+function_may_fail(Oid function, void *unused)
+{
+	switch (function)
+	{
+		case F_CLOCK_TIMESTAMP:
+		case F_ENUM_EQ:
+		case F_ENUM_NE:
+		case F_NOW:
+		case F_STATEMENT_TIMESTAMP:
+		case F_TRANSACTION_TIMESTAMP:
+		case F_TIMESTAMP_LE_TIMESTAMPTZ:
+		case F_TIMESTAMP_LT_TIMESTAMPTZ:
+		case F_TIMESTAMP_GE_TIMESTAMPTZ:
+		case F_TIMESTAMP_GT_TIMESTAMPTZ:
+			return false;
+		default:
+			return !get_func_leakproof(function);
+	}
+}
+
+/* A parameter can run its subquery when it is first read, which only a later row may cause. */
+static bool
+expression_may_fail(const Analysis *analysis, Node *node)
+{
+	switch (nodeTag(node))
+	{
+		case T_Param:
+			return ((const Param *) node)->paramkind != PARAM_EXTERN &&
+				(analysis->statement == NULL || analysis->statement->subplans != NIL);
+		case T_DistinctExpr:
+		case T_FuncExpr:
+		case T_OpExpr:
+		case T_RowCompareExpr:
+		case T_ScalarArrayOpExpr:
+			return check_functions_in_node(node, function_may_fail, NULL);
+		case T_BooleanTest:
+		case T_BoolExpr:
+		case T_CaseExpr:
+		case T_CaseTestExpr:
+		case T_CaseWhen:
+		case T_CoalesceExpr:
+		case T_Const:
+		case T_List:
+		case T_NullTest:
+		case T_RelabelType:
+		case T_SQLValueFunction:
+		case T_TargetEntry:
+		case T_Var:
+			return false;
+		default:
+			return true;
+	}
+}
+
+/* This concerns only the node itself, and not its expressions or inputs. */
+static bool
+plan_may_fail(const Plan *plan)
+{
+	switch (nodeTag(plan))
+	{
+		case T_Append:
+		case T_BitmapAnd:
+		case T_BitmapHeapScan:
+		case T_BitmapIndexScan:
+		case T_BitmapOr:
+		case T_Hash:
+		case T_HashJoin:
+		case T_IncrementalSort:
+		case T_IndexOnlyScan:
+		case T_IndexScan:
+		case T_Material:
+		case T_Memoize:
+		case T_MergeAppend:
+		case T_MergeJoin:
+		case T_NestLoop:
+		case T_Result:
+		case T_SeqScan:
+		case T_Sort:
+			return false;
+		default:
+			return true;
+	}
+}
+
+/* The other shortcuts are spared the catalog lookups for this trait. */
+static bool
+examines_errors(const Analysis *analysis)
+{
+	return (analysis->forbidden & MG_TRAIT_MAY_FAIL) != 0;
+}
+
 /* ---- expressions ---- */
 
 static bool
@@ -187,9 +282,13 @@ examine_expression_node(Analysis *analysis, const Node *node)
 static bool
 examine_expression(Node *node, void *analysis)
 {
-	return node != NULL && (examine_expression_node(analysis, node) ||
-							check_functions_in_node(node, examine_function, analysis) ||
-							expression_tree_walker(node, examine_expression, analysis));
+	if (node == NULL)
+		return false;
+	if (examines_errors(analysis) && expression_may_fail(analysis, node))
+		return add_traits(analysis, MG_TRAIT_MAY_FAIL);
+	return examine_expression_node(analysis, node) ||
+		check_functions_in_node(node, examine_function, analysis) ||
+		expression_tree_walker(node, examine_expression, analysis);
 }
 
 /* ---- the code of a table ---- */
@@ -624,6 +723,8 @@ examine_plan(Analysis *analysis, const Plan *plan)
 	if (plan == NULL)
 		return false;
 	check_stack_depth();
+	if (examines_errors(analysis) && plan_may_fail(plan))
+		return add_traits(analysis, MG_TRAIT_MAY_FAIL);
 	return examine_plan(analysis, outerPlan(plan)) || examine_plan(analysis, innerPlan(plan)) ||
 		examine(analysis, plan->initPlan) || examine(analysis, plan->targetlist) ||
 		examine(analysis, plan->qual) || examine_plan_node(analysis, plan);

@@ -43,7 +43,10 @@ typedef enum MgTrait
 	/* A user's trigger sees the rows, singly or in a transition table. */
 	MG_TRAIT_ROW_TRIGGER = 0x80,
 
-	MG_TRAITS_UNKNOWN = 0xFF
+	/* A later row of its output could raise an error, although the earlier ones have not. */
+	MG_TRAIT_MAY_FAIL = 0x100,
+
+	MG_TRAITS_UNKNOWN = 0x1FF
 } MgTrait;
 
 /* The value of each shortcut is the set of traits that rule it out. */
@@ -57,6 +60,10 @@ typedef enum MgShortcut
 
 	/* Read some rows early, and lock them together (pg/lock/lock_ahead.h). */
 	MG_SHORTCUT_BATCH = MG_TRAIT_VOLATILE | MG_TRAIT_LOCKS_ROWS,
+
+	/* Read rows that the statement may never reach (pg/lock/first_free.h). */
+	MG_SHORTCUT_CANDIDATES = MG_TRAIT_USER_CODE | MG_TRAIT_VOLATILE | MG_TRAIT_NEXTVAL |
+		MG_TRAIT_LOCKS_ROWS | MG_TRAIT_MAY_FAIL,
 
 	/* Wait only for the writers of the plan's regions (backlog.h). */
 	MG_SHORTCUT_FILTER = MG_TRAIT_USER_CODE | MG_TRAIT_HIDDEN_READS | MG_TRAIT_VOLATILE |
