@@ -183,9 +183,10 @@ my %work = (
 					  . '(SELECT id FROM job WHERE zone = $1 AND NOT done ORDER BY id LIMIT $2 FOR UPDATE SKIP LOCKED))',
 					$zone, number(3))),
 
-			# There are more desks than clients, so each statement must find a free one.
+			# There are more desks than clients, so each statement must find a free one.  The delay lets clients meet.
 			transaction(statement('UPDATE desk SET uses = uses + 1 WHERE id = '
-					  . '(SELECT id FROM desk WHERE id BETWEEN $1 AND $2 ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED)',
+					  . '(SELECT id FROM desk WHERE id BETWEEN $1 AND $2 ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED)'
+					  . ($is_long ? '' : ' RETURNING pg_sleep(0.03)'),
 					in_zone(1), in_zone($desks))));
 	} ],
 	keyless => [ 'setting', sub {

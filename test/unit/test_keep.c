@@ -493,6 +493,22 @@ a_choice_gets_a_committed_row_if_the_others_are_held(void **state)
 }
 
 static void
+a_chosen_row_can_be_deleted_without_a_request(void **state)
+{
+	fixture    *f = *state;
+	mg_lock_op	candidate = row(f, NO_PREFIX, 1, MG_LOCK_EXCLUSIVE);
+
+	ask(f, 0, (mg_lock_op) {.type = MG_LOCK_CHOOSE});
+	candidate.flags |= MG_LOCK_NOWAIT;
+	ask(f, 0, candidate);
+	expect_answer(f, MG_LOCK_GRANT, 0);
+	assert_int_equal(use(f, 0, NO_PREFIX, 1, MG_LOCK_ACCESS_EXCLUSIVE), 0);
+
+	/* A check for a duplicate does not wait for the holder. */
+	assert_int_equal(use(f, 1, NO_PREFIX, 1, MG_LOCK_ACCESS_SHARE), 1);
+}
+
+static void
 a_shared_queue_is_not_kept(void **state)
 {
 	fixture    *f = *state;
@@ -535,6 +551,7 @@ main(void)
 		WITH_TABLE(a_choice_gets_a_row_whose_release_precedes_the_probe),
 		WITH_TABLE(a_choice_skips_only_commits_that_it_has_not_seen),
 		WITH_TABLE(a_choice_gets_a_committed_row_if_the_others_are_held),
+		WITH_TABLE(a_chosen_row_can_be_deleted_without_a_request),
 		WITH_TABLE(a_shared_queue_is_not_kept),
 	};
 

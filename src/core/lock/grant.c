@@ -35,8 +35,9 @@ static void
 advance(mg_lock_table *t, mg_locker *locker)
 {
 	mg_lock_op	grant = {.type = MG_LOCK_GRANT,.slot = locker->slot};
+	bool		is_choice = locker->choice.is_open;
 
-	if (locker->choice.is_open && !mg_choice_decide(t, locker))
+	if (is_choice && !mg_choice_decide(t, locker))
 		return;
 	for (; locker->n_granted < locker->n; locker->n_granted++)
 	{
@@ -79,6 +80,8 @@ advance(mg_lock_table *t, mg_locker *locker)
 		locker->after = mg_max_seqno(locker->after, mg_lock_released_at(t, &lock->op));
 		mg_escalation_note_row(t, lock);
 		mg_keep_note_use(t, lock);
+		if (is_choice)
+			mg_keep_chosen(t, lock);
 	}
 	grant.tag = locker->locks[locker->n - 1]->op.tag;
 	grant.value = locker->after;

@@ -384,3 +384,21 @@ mg_keep_note_use(mg_lock_table *t, const mg_lock *lock)
 	}
 	mg_cache_trim(t, member);
 }
+
+void
+mg_keep_chosen(mg_lock_table *t, const mg_lock *lock)
+{
+	mg_lock		deletion = *lock;
+	mg_cache_entry *entry;
+
+	MG_ASSERT(lock->granted && t->plain_open);
+	deletion.op.mode = MG_LOCK_ACCESS_EXCLUSIVE;
+	if (lock->op.mode != MG_LOCK_EXCLUSIVE || mg_scope_name(&lock->op, MG_SCOPE_ROW) == 0 ||
+		lock->locker->n > NEW_ROW_LOCKS_MAX || has_ambiguous_name(t, &lock->op) ||
+		foreign_level(t, &deletion) >= 0)
+		return;
+	entry = mg_cache_enter(t, lock->locker->member, &deletion.op, MG_SCOPE_ROW);
+	if (!entry->is_recalled && !mg_lock_is_covered(deletion.op.mode, entry->kept))
+		(void) keep(t, &deletion, entry, MG_QUEUE_INSERTED);
+	mg_cache_trim(t, lock->locker->member);
+}

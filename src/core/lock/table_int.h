@@ -273,6 +273,9 @@ extern void mg_keep_note_queue(mg_lock_table *t, const mg_lock *lock);
 
 /* Raises the scores of a granted lock's scopes, and may let its member keep one. */
 extern void mg_keep_note_use(mg_lock_table *t, const mg_lock *lock);
+
+/* Lets a member keep the row that its choice has locked FOR UPDATE, so that it can delete it. */
+extern void mg_keep_chosen(mg_lock_table *t, const mg_lock *lock);
 extern void mg_keep_take_return(mg_lock_table *t, int member, const mg_lock_op *op);
 extern void mg_keep_take_opened(mg_lock_table *t, int member, const mg_lock_op *op);
 
