@@ -346,7 +346,8 @@ static void
 release_from(world *w, int host, session *s, int first)
 {
 	const sim_host *h = &w->hosts[host];
-	bool		commits = first == 0 && s->tag % 2 == 0 && h->running && h->node != NULL;
+	bool		commits = first == 0 && s->n == s->n_granted && s->tag % 2 == 0 && h->running &&
+		h->node != NULL;
 	mg_lock_op	release = {.type = MG_LOCK_RELEASE};
 
 	if (first == s->n)
