@@ -1,5 +1,5 @@
 /*
- * test_batch.c - how the core batches orders and frames (decision 0022).
+ * test_batch.c - how the core batches orders and frames (decisions 0022 and 0128).
  */
 #include "cluster.h"
 #include "seed.h"
@@ -62,60 +62,19 @@ receive_all(world *w, int to)
 	}
 }
 
-/* The leader orders one writeset, and gets two more before its log is flushed. */
-static mg_seqno
-submit_during_flush(world *w)
+static void
+orders_do_not_wait_for_the_flush_of_the_leader(void **state)
 {
+	world	   *w = *state;
 	mg_seqno	before = mg_node_ordered(w->h[0].node);
 
 	for (int slot = 0; slot < 3; slot++)
 	{
 		submit(w, 0, slot, 5000);
 		end_round(w, 0);
-		assert_int_equal(mg_node_ordered(w->h[0].node), before + 1);
+		assert_int_equal(mg_node_ordered(w->h[0].node), before + slot + 1);
 	}
-	return before;
-}
-
-static void
-orders_wait_for_the_flush_of_the_leader(void **state)
-{
-	world	   *w = *state;
-	mg_seqno	before = submit_during_flush(w);
-
-	flush_log(w, 0);
-	end_round(w, 0);
-	assert_int_equal(mg_node_ordered(w->h[0].node), before + 3);
-}
-
-static void
-a_slow_flush_delays_orders_for_a_limited_time(void **state)
-{
-	world	   *w = *state;
-	mg_seqno	before = submit_during_flush(w);
-
-	assert_true(mg_node_wants_tick(w->h[0].node));
-	w->now += MG_GATHER_US;
-	end_round(w, 0);
-	assert_int_equal(mg_node_ordered(w->h[0].node), before + 3);
-}
-
-static void
-a_flush_that_the_majority_has_overtaken_delays_nothing(void **state)
-{
-	world	   *w = *state;
-	mg_seqno	before = submit_during_flush(w);
-
-	for (int i = 1; i < 3; i++)
-	{
-		receive_all(w, i);
-		end_round(w, i);
-		flush_log(w, i);
-		end_round(w, i);
-	}
-	receive_all(w, 0);
-	end_round(w, 0);
-	assert_int_equal(mg_node_ordered(w->h[0].node), before + 3);
+	assert_int_equal(w->h[0].flushed, before);
 }
 
 static void
@@ -198,10 +157,7 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(orders_wait_for_the_flush_of_the_leader, begin, end),
-		cmocka_unit_test_setup_teardown(a_slow_flush_delays_orders_for_a_limited_time, begin, end),
-		cmocka_unit_test_setup_teardown(a_flush_that_the_majority_has_overtaken_delays_nothing,
-										begin, end),
+		cmocka_unit_test_setup_teardown(orders_do_not_wait_for_the_flush_of_the_leader, begin, end),
 		cmocka_unit_test_setup_teardown(the_writesets_of_an_origin_stay_together, begin, end),
 		cmocka_unit_test_setup_teardown(a_peer_gets_one_frame_in_a_round, begin, end),
 		cmocka_unit_test_setup_teardown(followers_learn_of_rows_with_a_later_frame, begin, end),

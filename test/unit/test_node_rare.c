@@ -899,7 +899,7 @@ an_urgent_draft_is_not_repeated_for_a_distant_leader(void **state)
 
 /* The payload is in transit for longer than resend_us, and a mark queues up behind it. */
 static void
-a_payload_is_not_repeated_while_the_leader_gathers(void **state)
+a_payload_is_not_repeated_while_the_leader_delays_it(void **state)
 {
 	world	   *w = leader_and_origin(seed_of_run() + 34500, 1, 0);
 	host	   *h = &w->h[1];
@@ -912,12 +912,12 @@ a_payload_is_not_repeated_while_the_leader_gathers(void **state)
 	submit_draft(w, 1, 1, MEDIUM_BYTES);
 	world_step(w, 50, 0);
 	h->lag_us = 0;
+	leader->config.fc_limit = 1;	/* the next writeset holds back all others */
 	w->h[0].unflushed = true;
 	submit_now(w, 0);
 	origin = mg_origin_find(leader, mg_node_self(h->node));
 	for (int k = 0, waited = 0; k < 1000 && waited < 20; k++)
 	{
-		leader->ordered_us = w->now + 500;	/* as if it had just ordered other messages */
 		world_step(w, 50, 0);
 		waited += mg_origin_next_to_order(leader, origin) != NULL;
 	}
@@ -1029,7 +1029,7 @@ main(void)
 		cmocka_unit_test(a_draft_gets_its_verdict_though_its_node_cannot_catch_up),
 		cmocka_unit_test(a_draft_is_repeated_only_for_a_leader_that_has_dropped_it),
 		cmocka_unit_test(an_urgent_draft_is_not_repeated_for_a_distant_leader),
-		cmocka_unit_test(a_payload_is_not_repeated_while_the_leader_gathers),
+		cmocka_unit_test(a_payload_is_not_repeated_while_the_leader_delays_it),
 		cmocka_unit_test(restarted_arbitrators_do_not_delay_a_transfer),
 		cmocka_unit_test(an_arbitrator_that_lost_its_promise_elects_nobody),
 	};

@@ -182,8 +182,8 @@ mg_line_has_passed(mg_node *node, int i, int64_t sent_us)
 
 /*
  * Returns true if the leader's ORDER for this message is overdue.  The leader echoes a mark at
- * once, but may gather messages for MG_GATHER_US before it orders them.  The first echo after the
- * message can therefore overtake its ORDER, so this waits for the echo of one more mark.
+ * once, but may order a message a little later, as release 1.6 often does.  The first echo after
+ * the message can therefore overtake its ORDER, so this waits for the echo of one more mark.
  */
 static bool
 order_is_overdue(mg_node *node, int leader, mg_pending *p)
