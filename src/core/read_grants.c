@@ -12,6 +12,11 @@
  * requested before it became a member, because members grant only for their newest view.  It
  * therefore begins with a grant to an unknown holder.  Until that ends, it acknowledges no commit,
  * delivers no notification and answers none of its readers.
+ *
+ * A holder's readers wait for the entries that it has confirmed.  It can learn from an entry's
+ * origin that the entry is agreed, which needs few frames but takes two more one-way delays.  Where
+ * the network is slow enough for that to matter, a holder is "direct": it gets all acknowledgements
+ * and confirmations itself (decision 0128).  This changes only the timing.
  */
 #include "core/group/group.h"
 #include "core/keytable.h"
@@ -21,6 +26,7 @@
 #define REFUSED_LEASES		10	/* a holder that was late gets no grant for so many lease times */
 #define SAME_SEGMENT_US		10000	/* a round trip that is longer by less is never "far" */
 #define OTHER_SEGMENT_US	2000
+#define DIRECT_US			500		/* with a shorter round trip, more frames cost more than they save */
 #define SEARCHED_BYTES		262144	/* the budget for finding a notification in a writeset */
 
 int64_t
@@ -256,6 +262,23 @@ mg_grants_announced(const mg_node *node)
 	return low;
 }
 
+/* Holders in other segments need no such rule, because they make every acknowledgement urgent. */
+static uint32_t
+direct_holders(const mg_node *node)
+{
+	uint32_t	peers = 0;
+
+	for (int i = 0; i < node->n_peers && node->reads.n_grants > 0; i++)
+	{
+		const mg_peer *p = &node->peers[i];
+
+		if (p->kind == MG_PEER_MEMBER && p->line.least_us >= DIRECT_US &&
+			p->segment == node->config.segment && mg_grants_has_holder(node, i))
+			peers |= UINT32_C(1) << i;
+	}
+	return peers;
+}
+
 void
 mg_grants_round(mg_node *node)
 {
@@ -306,4 +329,5 @@ mg_grants_round(mg_node *node)
 		else if (g->view_id < reads->view_id)
 			reads->cleared_view = 0;
 	}
+	reads->direct = direct_holders(node);
 }

@@ -313,7 +313,7 @@ confirms(const mg_node *node)
 	return node->now_us < node->reads.confirm_until_us && mg_active(node);
 }
 
-/* The confirmation travels with an acknowledgement.  In one segment, only the origin needs it. */
+/* The confirmation travels with an acknowledgement, and goes to all if there are other segments. */
 static void
 confirm_entry(mg_node *node, mg_seqno seqno)
 {
@@ -326,7 +326,8 @@ confirm_entry(mg_node *node, mg_seqno seqno)
  * An entry is confirmed when it is agreed.  Another node's entry is confirmed earlier in two cases.
  * If this segment is a quorum, agreement follows the flush at once, so the flush's acknowledgement
  * serves.  And after half a round trip, the origin would begin to wait for this node alone.
- * A node that is no partner for the entry has no flush to wait for.
+ * A node that is no partner for the entry has no flush to wait for.  Direct holders need the
+ * origin's confirmation too, so it then treats its own entries in the same way.
  */
 static void
 confirm_entries(mg_node *node)
@@ -338,14 +339,14 @@ confirm_entries(mg_node *node)
 	for (mg_seqno s = reads->known + 1; s <= node->ordered && !reads->ages; s++)
 	{
 		const mg_entry *e = mg_entry_at(node, s);
-		bool		is_own = e->h.origin == node->self;
+		bool		is_awaited = e->h.origin != node->self || reads->direct != 0;
 		bool		is_done = s <= flushed || (s <= node->appended && !mg_is_partner(node, s));
 
-		if ((!is_own && (is_done || node->now_us - e->since_us >= reads->patience_us)) ||
+		if ((is_awaited && (is_done || node->now_us - e->since_us >= reads->patience_us)) ||
 			(s <= node->appended && mg_quorum_has(node, e)))
 			confirm_entry(node, s);
 		else
-			reads->ages = !is_own;
+			reads->ages = is_awaited;
 	}
 }
 

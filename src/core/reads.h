@@ -96,6 +96,7 @@ typedef struct mg_reads
 	mg_seqno	own_last;		/* the last delivered commit of this member */
 	mg_seqno	cleared_view;	/* all leases of earlier views have ended; 0: not known */
 	bool		delays;			/* delivery waits for a holder */
+	uint32_t	direct;			/* the peers that get each acknowledgement, see read_grants.c */
 	uint32_t	n_grants;
 	mg_read_grant grants[MG_PEERS_MAX];
 	int64_t		refused_until_us[MG_PEERS_MAX]; /* by peer */

@@ -7,6 +7,7 @@
 #include "seed.h"
 
 #define STEP_US		INT64_C(100)
+#define ZONES_US	INT64_C(750)	/* a step between availability zones */
 #define BATCH_US	INT64_C(10000)
 #define FAST_US		(10 * STEP_US)	/* a commit that waits for no timer */
 #define COMMITS		200
@@ -15,6 +16,7 @@
 static struct
 {
 	world	   *w;
+	int64_t		step_us;
 	bool		reads;			/* all nodes want leases */
 	uint64_t	ticket;
 	int			flushes;
@@ -50,7 +52,7 @@ step(void)
 {
 	world	   *w = t.w;
 
-	w->now += STEP_US;
+	w->now += t.step_us;
 	for (const flying *f = w->frames; f < w->frames + w->n_frames; f++)
 	{
 		feed(w, f->to, &(mg_input) {.type = MG_IN_RECEIVE,.bytes = f->bytes,.len = f->len});
@@ -113,6 +115,7 @@ static void
 begin(int n)
 {
 	memset(&t, 0, sizeof(t));
+	t.step_us = STEP_US;
 	t.w = world_new(n, test_random());
 	t.w->batch_us = BATCH_US;
 	for (int i = 0; i < n; i++)
@@ -244,6 +247,74 @@ renewals_of_leases_share_the_frames_of_commits(void **state)
 	end();
 }
 
+/* From now on, frames take this long, and all nodes have readers. */
+static void
+read_with_delay(int64_t step_us)
+{
+	t.step_us = step_us;
+	t.reads = true;
+	t.ticket = 1;
+	run_for(4000 * BATCH_US);	/* the measured delay rises slowly */
+}
+
+/* Returns how often another node had not delivered a commit one step after its origin. */
+static int
+count_late_holders(void)
+{
+	int			late = 0;
+
+	for (int k = 0; k < COMMITS; k++)
+	{
+		int			origin = k % t.w->n;
+
+		(void) commit(origin);
+		step();
+		for (int i = 0; i < t.w->n; i++)
+			late += t.w->h[i].delivered < t.w->h[origin].delivered;
+	}
+	return late;
+}
+
+static void
+distant_holders_deliver_together_with_the_origin(void **state)
+{
+	(void) state;
+	for (int n = 3; n <= NODES; n++)
+	{
+		begin(n);
+		read_with_delay(ZONES_US);
+		for (int origin = 0; origin < n; origin++)
+		{
+			(void) commit(origin);
+			for (int i = 0; i < n; i++)
+				assert_int_equal(t.w->h[i].delivered, t.w->h[origin].delivered);
+		}
+		assert_int_equal(count_late_holders(), 0);
+
+		/* On a fast network, they learn of it later, which saves frames. */
+		read_with_delay(STEP_US);
+		assert_in_range(count_late_holders(), COMMITS / 2, n * COMMITS);
+		end();
+	}
+}
+
+/* Busy processors delay frames too, and more frames would then make matters worse. */
+static void
+a_few_slow_round_trips_make_no_holder_direct(void **state)
+{
+	(void) state;
+	begin(3);
+	read_with_delay(STEP_US);
+	t.step_us = 4 * ZONES_US;
+	run_for(500 * BATCH_US);
+	for (int i = 0; i < 3; i++)
+	{
+		assert_int_equal(t.w->h[i].node->reads.n_grants, 2);
+		assert_int_equal(t.w->h[i].node->reads.direct, 0);
+	}
+	end();
+}
+
 static void
 an_idle_partner_delivers_once_per_interval(void **state)
 {
@@ -367,6 +438,8 @@ main(void)
 		cmocka_unit_test(a_waiting_session_does_not_wait_for_the_batch),
 		cmocka_unit_test(holders_of_leases_confirm_without_a_flush),
 		cmocka_unit_test(renewals_of_leases_share_the_frames_of_commits),
+		cmocka_unit_test(distant_holders_deliver_together_with_the_origin),
+		cmocka_unit_test(a_few_slow_round_trips_make_no_holder_direct),
 		cmocka_unit_test(an_idle_partner_delivers_once_per_interval),
 		cmocka_unit_test(a_release_waits_only_until_another_node_wants_the_lock),
 		cmocka_unit_test(a_partner_whose_disk_hangs_is_replaced),

@@ -185,6 +185,7 @@ check_line(const mg_node *node, const mg_peer *p)
 	MG_ASSERT(line->passed_us <= line->marked_us && line->marked_us <= node->now_us);
 	MG_ASSERT(line->window <= node->config.window_bytes);
 	MG_ASSERT(line->base_us >= 0 && line->base_us <= line->rtt_us);
+	MG_ASSERT(line->least_us >= 0 && line->least_us <= line->base_us);
 	MG_ASSERT(p->serving.check_at <= p->serving.next_at && p->serving.next_at <= line->sent);
 	MG_ASSERT(p->link.unanswered_us >= 0 && p->link.redialed_us <= node->now_us);
 }

@@ -695,10 +695,11 @@ mg_put_ack(mg_node *node)
 
 /*
  * Sends the acknowledgements that are due.  Only the origin of an entry has a client that waits
- * for one, so it is told at once.  The others learn from the origin, after MG_ACK_LAZY_US, that
- * the entry is agreed.  The leader needs all positions for flow control, and takes the place of an
- * origin that fails.  Followers need each other's positions only rarely, so the number of frames
- * grows with the number of members, and not with its square.
+ * for one, so it is told at once, and so are direct holders of leases (read_grants.c).  The others
+ * learn from the origin, after MG_ACK_LAZY_US, that the entry is agreed.  The leader needs all
+ * positions for flow control, and takes the place of an origin that fails.  Followers need each
+ * other's positions only rarely, so the number of frames grows with the number of members, and not
+ * with its square.
  */
 void
 mg_put_acks(mg_node *node)
@@ -802,6 +803,8 @@ mg_ack_wanted(mg_node *node, mg_seqno seqno)
 		node->ack_due = true;
 	else if (i >= 0 && (!mg_is_batched(node, seqno) || node->peers[i].delivered < seqno))
 		node->ack_urgent |= UINT32_C(1) << i;
+	if (there)
+		node->ack_urgent |= node->reads.direct;
 
 	/* The others learn from its origin that it is agreed, unless that is silent or far from them. */
 	mg_ack_all(node, origin == node->self ? node->reads.has_other_segments : i < 0);

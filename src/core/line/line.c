@@ -18,6 +18,7 @@
 #define WINDOW_FIRST_PART	4	/* of window_bytes */
 #define WINDOW_LEAST_PART	8
 #define BASE_SAMPLES		8	/* the base time rises by this part of the difference */
+#define LEAST_GROWTH		16	/* the least time rises by this part of itself */
 
 _Static_assert(WINDOW_FIRST_PART <= WINDOW_LEAST_PART, "the first window is not below the least");
 
@@ -80,6 +81,25 @@ adjust_window(const mg_node *node, mg_line *line, uint64_t bytes)
 	line->window = (uint32_t) (window > most ? most : window < least ? least : window);
 }
 
+/* "was_idle": the mark has not queued behind a large payload. */
+static void
+adjust_estimates(mg_line *line, bool was_idle)
+{
+	MG_ASSERT(line->rtt_us > 0);
+	if (was_idle)
+	{
+		line->least_us += line->least_us / LEAST_GROWTH + 1;
+		if (line->base_us != 0)
+			line->base_us += (line->rtt_us - line->base_us) / BASE_SAMPLES;
+	}
+	if (line->base_us == 0)
+		line->base_us = line->least_us = line->rtt_us;
+	if (line->base_us > line->rtt_us)
+		line->base_us = line->rtt_us;
+	if (line->least_us > line->base_us)
+		line->least_us = line->base_us;
+}
+
 static void
 on_echo(const mg_node *node, mg_line *line, int64_t time_us, uint64_t bytes)
 {
@@ -93,10 +113,7 @@ on_echo(const mg_node *node, mg_line *line, int64_t time_us, uint64_t bytes)
 	line->rtt_us = node->now_us - time_us + 1;
 	if (line->rtt_us > 4 * node->config.suspect_us)
 		line->rtt_us = 4 * node->config.suspect_us;
-	if (line->base_us == 0 || line->rtt_us < line->base_us)
-		line->base_us = line->rtt_us;
-	else if (time_us == line->idle_us && bytes == line->passed)
-		line->base_us += (line->rtt_us - line->base_us) / BASE_SAMPLES;
+	adjust_estimates(line, time_us == line->idle_us && bytes == line->passed);
 	adjust_window(node, line, bytes - line->passed);
 	line->passed = bytes;
 	line->passed_us = time_us;

@@ -37,6 +37,7 @@ typedef struct mg_line
 	int64_t		idle_us;		/* time of the last mark with nothing in flight */
 	int64_t		rtt_us;			/* the latest round-trip time; 0: none is measured */
 	int64_t		base_us;		/* the round-trip time without queueing */
+	int64_t		least_us;		/* the same, but it rises slowly, so busy processors hardly count */
 } mg_line;
 
 struct mg_pending;

@@ -129,6 +129,16 @@ smallest_quorum(const mg_node *node, mg_member_id origin)
 	return 0;
 }
 
+/* Readers there would wait for the entry, and then have to ask its origin for the result. */
+static bool
+has_other_direct_holder(const mg_node *node, mg_member_id origin)
+{
+	for (uint32_t left = node->reads.direct; left != 0; left &= left - 1)
+		if (node->peers[__builtin_ctz(left)].member != origin)
+			return true;
+	return false;
+}
+
 uint16_t
 mg_partners_choose(mg_node *node, mg_member_id origin)
 {
@@ -137,7 +147,7 @@ mg_partners_choose(mg_node *node, mg_member_id origin)
 
 	MG_ASSERT(node->leading);
 	if (node->view.id != node->latest.id || node->view.epoch != node->epoch ||
-		node->now_us < s->paused_until)
+		node->now_us < s->paused_until || has_other_direct_holder(node, origin))
 		return 0;
 	if (node->now_us >= s->fit_until || s->fit_view != node->view.id)
 	{
