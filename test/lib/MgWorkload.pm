@@ -41,6 +41,7 @@ CREATE TABLE setting (zone int, n int);
 CREATE TABLE import (id int PRIMARY KEY, n int);
 CREATE TABLE ticket (id serial PRIMARY KEY, zone int, previous int CHECK (previous < id));
 CREATE TABLE audit (what text);
+CREATE TABLE history (owner int, n int, at timestamptz DEFAULT now());
 CREATE TABLE event (day int, kind int, n int, PRIMARY KEY (day, kind)) PARTITION BY LIST (day);
 CREATE TABLE event_1 PARTITION OF event FOR VALUES IN (1);
 CREATE TABLE event_2 PARTITION OF event FOR VALUES IN (2);
@@ -55,7 +56,8 @@ CREATE TRIGGER audit AFTER UPDATE OF changes ON cart FOR EACH ROW EXECUTE FUNCTI
 
 # Without these, the time for a long transaction would grow with the square of its length.
 my $indexes = join '', map { "CREATE INDEX ON $_;" }
-  'entry (account)', 'note (owner)', 'line (cart)', 'job (zone, id)', 'setting (zone)', 'ticket (zone, id)';
+  'entry (account)', 'note (owner)', 'line (cart)', 'job (zone, id)', 'setting (zone)', 'ticket (zone, id)',
+  'history (owner)';
 
 # What every order of the transactions leaves behind.
 our $totals = q{SELECT
@@ -65,7 +67,8 @@ our $totals = q{SELECT
   (SELECT sum(uses) FROM desk),
   (SELECT count(*) FROM job), (SELECT sum(stock) FROM item), (SELECT array_agg(n ORDER BY zone) FROM setting),
   (SELECT count(*) FROM audit), (SELECT sum(n) FROM event), (SELECT sum(n) FROM import),
-  (SELECT array_agg(sold ORDER BY tenant, id) FROM goods), (SELECT count(*) FROM sale), (SELECT sum(n) FROM tag)};
+  (SELECT array_agg(sold ORDER BY tenant, id) FROM goods), (SELECT count(*) FROM sale), (SELECT sum(n) FROM tag),
+  (SELECT (count(*), sum(n)) FROM history)};
 
 sub number { my ($max) = @_; return 1 + int rand $max; }
 sub one_of { my @choices = @_; return $choices[ rand @choices ]; }
@@ -192,6 +195,11 @@ my %work = (
 	keyless => [ 'setting', sub {
 		transaction(rand() < 0.5 ? statement('SELECT n FROM setting WHERE zone = $1 FOR UPDATE', $zone) : (),
 			statement('UPDATE setting SET n = n + $1 WHERE zone = $2', number(5), $zone));
+	} ],
+	history => [ 'history', sub {
+		my $owner = key(3);
+		transaction(statement('INSERT INTO history (owner, n) VALUES ($1, $2) RETURNING n', $owner, number(3)),
+			rand() < 0.3 ? statement('SELECT 1 / count(*), sum(n) FROM history WHERE owner = $1', $owner) : ());
 	} ],
 	partitioned => [ 'event', sub {
 		transaction(statement('INSERT INTO event (day, kind, n) VALUES ($1, $2, 1) '

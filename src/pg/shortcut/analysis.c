@@ -28,6 +28,7 @@
 #include "pg/capture/install.h"
 #include "pg/capture/keys.h"
 #include "pg/capture/relation.h"
+#include "pg/node/upgrade.h"
 #include "pg/shortcut/analysis.h"
 #include "pg/shortcut/bounds.h"
 #include "pg/util/compat.h"
@@ -492,9 +493,19 @@ add_conflicting_rows(Analysis *analysis, const ModifyTable *plan, Relation rel, 
 	const TupleConstr *constraints = RelationGetDescr(rel)->constr;
 	MgBounds	bounds;
 
+	if (!has_regions(rel))
+		return false;
+
+	/*
+	 * Without a unique index or an exclusion constraint, a new row conflicts with no other.  Beside
+	 * release 1.6, it still conflicts with the deletion of an equal row (decision 0123).
+	 */
+	if (plan->operation == CMD_INSERT && mgrepl_keys_count(info->keys) == 0 &&
+		mgrepl_upgrade_is_complete())
+		return true;
+
 	/* The plan does not show the keys that computed values have. */
-	if (!has_regions(rel) || info->n_evaluated > 0 ||
-		(constraints != NULL && constraints->has_generated_stored))
+	if (info->n_evaluated > 0 || (constraints != NULL && constraints->has_generated_stored))
 		return false;
 
 	/* Without plain keys, certification also finds conflicts between different rows. */

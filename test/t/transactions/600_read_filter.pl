@@ -41,6 +41,23 @@ CREATE ROLE app;
 GRANT SELECT ON t, secret TO app;
 ALTER TABLE secret ENABLE ROW LEVEL SECURITY;
 CREATE POLICY p ON secret USING (id IN (SELECT id FROM t));
+CREATE TABLE journal (id int CHECK (id > 0), at timestamptz DEFAULT now(), twice int GENERATED ALWAYS AS (2 * id) STORED);
+CREATE INDEX ON journal (id);
+CREATE INDEX ON journal ((id + 1));
+GRANT INSERT ON journal TO app;
+CREATE TABLE bare_copied (id int, v int);
+CREATE TRIGGER copy BEFORE INSERT ON bare_copied FOR EACH ROW EXECUTE FUNCTION copy();
+CREATE TABLE bare_child (parent int REFERENCES parent);
+CREATE TABLE bare_default (id int, known bool DEFAULT has(21));
+CREATE TABLE bare_checked (id int CHECK (has(id)));
+CREATE TABLE bare_serial (id serial);
+CREATE TABLE bare_excluded (id int, EXCLUDE (id WITH =));
+CREATE TABLE bare_unique (id int UNIQUE);
+CREATE TABLE bare_ruled (id int);
+CREATE RULE r AS ON INSERT TO bare_ruled DO ALSO INSERT INTO bare_unique VALUES (NEW.id);
+CREATE TABLE bare_parted (id int) PARTITION BY LIST (id);
+CREATE TABLE bare_part PARTITION OF bare_parted (UNIQUE (id)) DEFAULT;
+GRANT INSERT ON secret TO app;
 INSERT INTO t SELECT g, 1 FROM generate_series(1, 9) g;
 INSERT INTO stock VALUES (1, 'a', 1, 0), (1, 'a', 2, 0), (1, 'b', 1, 0), (2, 'a', 1, 0);
 INSERT INTO parent VALUES (1);
@@ -190,7 +207,8 @@ sub is_filtered
 	{
 		my $before = filtered();
 		run($session, 'BEGIN');
-		lagging("$bump; UPDATE stock SET v = v + 1 WHERE (w, name, i) = (1, 'a', 1); UPDATE parent SET v = 1",
+		lagging("$bump; UPDATE stock SET v = v + 1 WHERE (w, name, i) = (1, 'a', 1); UPDATE parent SET v = 1;"
+			  . 'DELETE FROM journal; INSERT INTO journal VALUES (1)',
 			{ session => $session, statement => $statement });
 		run($session, 'ROLLBACK');
 		return 1 if filtered() > $before;
@@ -207,7 +225,8 @@ for my $statement (
 	[ 'SELECT count(DISTINCT i) FROM t JOIN stock ON w = id WHERE id = $1', 2 ],
 	[ 'UPDATE stock SET v = v + 1 WHERE w = $1', 2 ], [ 'UPDATE parent SET v = 2 WHERE id = $1', 2 ],
 	[ "DELETE FROM $stock", 1, 'b' ], [ 'INSERT INTO stock VALUES (1, $1, 1, 0)', 'c' ],
-	[ 'INSERT INTO stock VALUES ($1::int, $2, 1, 0)', 3, 'a' ])
+	[ 'INSERT INTO stock VALUES ($1::int, $2, 1, 0)', 3, 'a' ],
+	[ 'INSERT INTO journal VALUES ($1)', 1 ], [ 'INSERT INTO journal VALUES ($1), (2) RETURNING twice', 1 ])
 {
 	is(scalar(grep { is_filtered($_, $statement) } $literal, $generic, $sequential), 3, "no wait: $statement->[0]");
 }
@@ -244,6 +263,21 @@ is_current($literal, "$bump; TRUNCATE stock", 'TABLE stock');
 is_current($literal, "$bump; CREATE TABLE added ()", 'TABLE added');
 is_current($literal, "$bump; SELECT lo_from_bytea(4711, 'x')", 'SELECT lo_get(4711)');
 is_current($literal, 'INSERT INTO keyless SELECT 1, 1, generate_series(1, 10000)', 'SELECT count(*) FROM keyless');
+
+# An insertion into a table without a primary key can still read.
+is_current($literal, $bump, $_)
+  for 'INSERT INTO bare_copied VALUES (1) RETURNING v', 'INSERT INTO journal SELECT v FROM t RETURNING id',
+  'INSERT INTO journal VALUES (1) RETURNING (SELECT v FROM t WHERE id = 1)';
+is_current($literal, 'INSERT INTO journal VALUES (7)', 'INSERT INTO journal SELECT max(id) FROM journal RETURNING id');
+is_current($literal, 'INSERT INTO parent VALUES (3)', 'INSERT INTO bare_child VALUES (3)');
+is_current($literal, 'INSERT INTO t VALUES (21, 1)', 'INSERT INTO bare_default VALUES (1) RETURNING known');
+is_current($literal, 'INSERT INTO t VALUES (22, 1)', 'INSERT INTO bare_checked VALUES (22)');
+is_current($literal, 'INSERT INTO t VALUES (23, 1)', 'INSERT INTO secret VALUES (23)', 'SET LOCAL ROLE app');
+is_current($literal, 'INSERT INTO bare_serial DEFAULT VALUES', 'INSERT INTO bare_serial DEFAULT VALUES RETURNING id > 1');
+is_current($literal, "INSERT INTO $_ VALUES (1)", "INSERT INTO $_ VALUES (1)") for qw(bare_excluded bare_unique bare_parted);
+is_current($literal, 'INSERT INTO bare_unique VALUES (2)', 'INSERT INTO bare_ruled VALUES (2)');
+is_current($literal, 'CREATE UNIQUE INDEX ON journal (twice)', 'INSERT INTO journal VALUES (7)');
+is_current($literal, 'REVOKE INSERT ON journal FROM app', 'INSERT INTO journal VALUES (8)', 'SET LOCAL ROLE app');
 
 # More regions follow the write than the ring holds.
 my $many = 'BEGIN; INSERT INTO big SELECT 9, 2 * generate_series(1, 32); DELETE FROM big; COMMIT;';
