@@ -27,8 +27,13 @@ my %tables = (
 	domained => [ 'positive',    $ab ],
 	twice    => [ 'int',         "$ab, UNIQUE (b, v)" ],
 	deferred => [ 'int',         "$ab DEFERRABLE" ],
+	serial   => [ 'int',         'id serial PRIMARY KEY' ],
+	named    => [ 'text',        'PRIMARY KEY (b, v)', sub { "n$_[0]" } ],
 	keyless  => [ 'int',         'CHECK (v >= 0)' ],
 	parted   => [ 'int',         $ab ]);
+
+# Indexes that are not unique.  Footprints have their columns, too.
+my %indexes = (serial => [ 'a, b', 'v' ], named => ['a'], keyless => [ 'a', 'b' ], parted => ['v'], small => ['v']);
 
 # Other types with which a column can be compared
 my %comparands = (
@@ -62,6 +67,7 @@ sub schema
 		  . ($t eq 'parted' ? ' PARTITION BY RANGE (a);' : ';')
 		  . "ALTER TABLE $t DROP gone;
 			CREATE FUNCTION over_$t(int) RETURNS bigint STABLE LANGUAGE sql AS 'SELECT sum(v) FROM $t WHERE b >= \$1';";
+		$sql .= "CREATE INDEX ON $t ($_);" for @{ $indexes{$t} // [] };
 	}
 	return "$sql CREATE TABLE one (n int PRIMARY KEY); INSERT INTO one VALUES (1);
 		CREATE TABLE parted_1 PARTITION OF parted FOR VALUES FROM (0) TO (3);

@@ -482,7 +482,7 @@ typedef struct MgRowChange
 	const MgRelInfo *info;
 	TupleTableSlot *old;		/* to be sent as what finds the row; NULL: not needed, or none */
 	TupleTableSlot *new;		/* NULL: none */
-	TupleTableSlot *unchanged;	/* put_row */
+	TupleTableSlot *unchanged;	/* the old row of any UPDATE; see put_row() */
 	mg_key_strength lock;		/* of a row that is locked only, or more than its change may show */
 	bool		moved;			/* deleted here, because it goes to another partition */
 	bool		was_locked;		/* MG_ROW_WAS_LOCKED */
@@ -537,10 +537,9 @@ add_row(mg_event_type type, const MgRowChange *change, uint8 flags,
 	for (int i = 0; i < info->n_evaluated && change->new != NULL; i++)
 		(void) mgrepl_evaluate(&info->evaluated[i], change->new, change->number);
 
-	if (change->old != NULL)
-		mgrepl_footprint_add_row(info, mgrepl_keys_table(info->keys), change->old);
-	if (change->new != NULL)
-		mgrepl_footprint_add_row(info, mgrepl_keys_table(info->keys), change->new);
+	/* The footprint needs an update's old version even if the event omits it. */
+	mgrepl_footprint_add_change(info, mgrepl_keys_table(info->keys),
+								change->old != NULL ? change->old : change->unchanged, change->new);
 	mgrepl_open_begin_event();
 	if (info->needs == 0 ||
 		(info->needs == MG_NEEDS_ENCODING &&

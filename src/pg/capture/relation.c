@@ -49,6 +49,7 @@
 #include "pg/catalog/fingerprint.h"
 #include "pg/catalog/index_state.h"
 #include "pg/util/compat.h"
+#include "pg/writeset/footprint.h"
 #include "pg/writeset/table_info.h"
 #include "pg/writeset/value.h"
 
@@ -452,6 +453,7 @@ describe(MgRelInfo *info, Relation rel)
 
 	describe_identity(info, rel);
 	describe_columns(info, rel);
+	mgrepl_footprint_describe(info, rel);
 	describe_evaluated(info, rel);
 	describe_comparing(info, rel);
 	mgrepl_plain_describe(info, rel);

@@ -3,13 +3,17 @@
  *
  * Event body (MESSAGE): u8 MG_MESSAGE_FOOTPRINT, then the regions.
  *
- * A row's region consists of the columns of its identity.  An event has the old row whenever these
- * change, so the regions contain both versions.
+ * A row's region consists of the columns of its identity, and of other indexed columns, because
+ * queries are likely to search by those.  The regions contain both versions of an updated row.  The
+ * old one is the same on all nodes, or else the writeset fails certification.
  */
 #include "postgres.h"
 
-#include "access/transam.h"
+#include "access/htup_details.h"
+#include "catalog/pg_index.h"
 #include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
 
 #include "pg/writeset/footprint.h"
 #include "pg/writeset/message_kinds.h"
@@ -27,6 +31,72 @@ static struct
 	MgRegion	regions[MG_FOOTPRINT_REGIONS_MAX];
 	mg_buf		event;
 }			footprint;
+
+/* ---- the columns of a table ---- */
+
+/* Other nodes may lack a column that is not sent, or have another one at its position. */
+static bool
+is_sent(const MgRelInfo *info, AttrNumber attnum)
+{
+	for (int i = 0; i < info->n_columns; i++)
+		if (info->columns[i].attnum == attnum)
+			return true;
+	return false;
+}
+
+static void
+consider_column(MgRelInfo *info, Relation rel, AttrNumber attnum)
+{
+	MgRangedColumns *ranged = &info->ranged;
+	Oid			type;
+
+	if (ranged->n == MG_REGION_COLUMNS || !is_sent(info, attnum))
+		return;
+	for (int i = 0; i < ranged->n; i++)
+		if (ranged->attnums[i] == attnum)
+			return;
+	type = getBaseType(TupleDescAttr(RelationGetDescr(rel), attnum - 1)->atttypid);
+	if (mgrepl_scale_of(type) == MG_SCALE_NONE)
+		return;
+	ranged->attnums[ranged->n] = attnum;
+	ranged->types[ranged->n++] = type;
+}
+
+/* Returns the index's nth key column, counted from 0.  It is 0 for an expression, or for none. */
+static AttrNumber
+column_of_index(Oid index_oid, int nth)
+{
+	HeapTuple	tuple = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index_oid));
+	const FormData_pg_index *index;
+	AttrNumber	attnum = 0;
+
+	if (!HeapTupleIsValid(tuple))
+		return 0;				/* DROP INDEX CONCURRENTLY has ended */
+	index = (const FormData_pg_index *) GETSTRUCT(tuple);
+	if (nth < index->indnkeyatts)
+		attnum = index->indkey.values[nth];
+	ReleaseSysCache(tuple);
+	return attnum;
+}
+
+/* The first columns of all indexes are preferred to the second ones, and so on. */
+void
+mgrepl_footprint_describe(MgRelInfo *info, Relation rel)
+{
+	List	   *indexes = RelationGetIndexList(rel);
+	ListCell   *cell;
+
+	info->ranged = (MgRangedColumns) {0};
+	for (int i = 0; i < info->n_identity; i++)
+		consider_column(info, rel, info->identity_columns[i]);
+	info->ranged.n_identity = info->ranged.n;
+	for (int nth = 0; nth < MG_REGION_COLUMNS; nth++)
+		foreach(cell, indexes)
+			consider_column(info, rel, column_of_index(lfirst_oid(cell), nth));
+	list_free(indexes);
+}
+
+/* ---- the open writeset ---- */
 
 static void
 follow_writeset(void)
@@ -56,36 +126,42 @@ mgrepl_footprint_add_event(mg_event_type type, const uint8 *body)
 		footprint.is_unknown = true;
 }
 
+/*
+ * No comparison is true for NULL, so it may have any coordinate.  A value that is stored out of
+ * line is not fetched, because it can be huge.
+ */
+static MgRange
+range_of_column(TupleTableSlot *row, AttrNumber attnum, Oid type)
+{
+	bool		isnull;
+	Datum		value = slot_getattr(row, attnum, &isnull);
+	int64		at;
+
+	if (isnull)
+		return (MgRange) {PG_INT64_MIN, PG_INT64_MIN};
+	if (TupleDescAttr(row->tts_tupleDescriptor, attnum - 1)->attlen == -1 &&
+		VARATT_IS_EXTERNAL(DatumGetPointer(value)))
+		return (MgRange) {PG_INT64_MIN, PG_INT64_MAX};
+	at = mgrepl_coordinate(type, value);
+	return (MgRange) {at, at};
+}
+
 static MgRegion
-region_of_row(const MgRelInfo *info, uint64 table_key, TupleTableSlot *row)
+region_of_row(const MgRangedColumns *ranged, uint64 table_key, TupleTableSlot *row)
 {
 	MgRegion	region = mgrepl_region_of_table(table_key);
-	TupleDesc	desc = row->tts_tupleDescriptor;
 
-	for (int i = 0; i < info->n_identity; i++)
-	{
-		AttrNumber	attnum = info->identity_columns[i];
-		Oid			type = TupleDescAttr(desc, attnum - 1)->atttypid;
-		bool		isnull;
-		Datum		value = slot_getattr(row, attnum, &isnull);
-
-		if (type >= FirstGenbkiObjectId)
-			type = getBaseType(type);
-		if (!isnull && mgrepl_scale_of(type) != MG_SCALE_NONE)
-		{
-			int64		at = mgrepl_coordinate(type, value);
-
-			mgrepl_region_restrict(&region, desc, attnum, (MgRange) {at, at});
-		}
-	}
+	for (int i = 0; i < ranged->n; i++)
+		mgrepl_region_restrict(&region, row->tts_tupleDescriptor, ranged->attnums[i],
+							   range_of_column(row, ranged->attnums[i], ranged->types[i]));
 	return region;
 }
 
-/* Is the row inside the region, or does it directly follow it?  They have the same columns. */
+/* Is the row inside the region, or does it directly follow it?  Only the identity counts. */
 static bool
-adjoins(const MgRegion *region, const MgRegion *row)
+adjoins(const MgRegion *region, const MgRegion *row, int n_identity)
 {
-	for (int i = 0; i < MG_REGION_COLUMNS; i++)
+	for (int i = 0; i < n_identity; i++)
 	{
 		const MgRange *range = &region->ranges[i];
 		int64		at = row->ranges[i].low;
@@ -98,7 +174,7 @@ adjoins(const MgRegion *region, const MgRegion *row)
 
 /* Returns the region that should grow to contain the row, or NULL. */
 static MgRegion *
-choose_region(const MgRegion *row)
+choose_region(const MgRegion *row, int n_identity)
 {
 	for (int i = footprint.n - 1; i >= 0; i--)
 	{
@@ -106,27 +182,18 @@ choose_region(const MgRegion *row)
 
 		if (region->table == row->table &&
 			memcmp(region->columns, row->columns, sizeof(row->columns)) == 0 &&
-			(footprint.n >= EXACT_REGIONS_MAX || adjoins(region, row)))
+			(footprint.n >= EXACT_REGIONS_MAX || adjoins(region, row, n_identity)))
 			return region;
 	}
 	return NULL;
 }
 
-void
-mgrepl_footprint_add_row(const MgRelInfo *info, uint64 table_key, TupleTableSlot *row)
+static void
+add_version(const MgRangedColumns *ranged, uint64 table_key, TupleTableSlot *row)
 {
-	MgRegion	added;
-	MgRegion   *region;
+	MgRegion	added = region_of_row(ranged, table_key, row);
+	MgRegion   *region = choose_region(&added, ranged->n_identity);
 
-	follow_writeset();
-
-	/* Hooks read mgrepl's own tables, which no plan shows. */
-	if (info->uses_reserve)
-		footprint.is_unknown = true;
-	if (footprint.is_unknown)
-		return;
-	added = region_of_row(info, table_key, row);
-	region = choose_region(&added);
 	if (region != NULL)
 	{
 		for (int i = 0; i < MG_REGION_COLUMNS; i++)
@@ -139,6 +206,21 @@ mgrepl_footprint_add_row(const MgRelInfo *info, uint64 table_key, TupleTableSlot
 		footprint.regions[footprint.n++] = added;
 	else
 		footprint.is_unknown = true;
+}
+
+void
+mgrepl_footprint_add_change(const MgRelInfo *info, uint64 table_key, TupleTableSlot *old,
+							TupleTableSlot *new)
+{
+	follow_writeset();
+
+	/* Hooks read mgrepl's own tables, which no plan shows. */
+	if (info->uses_reserve)
+		footprint.is_unknown = true;
+	if (old != NULL && !footprint.is_unknown)
+		add_version(&info->ranged, table_key, old);
+	if (new != NULL && !footprint.is_unknown)
+		add_version(&info->ranged, table_key, new);
 }
 
 const mg_buf *

@@ -11,15 +11,22 @@
 #include "postgres.h"
 
 #include "executor/tuptable.h"
+#include "utils/relcache.h"
 
 #include "core/writeset.h"
 #include "pg/writeset/table_info.h"
 
 #define MG_FOOTPRINT_REGIONS_MAX	64
 
-/* Call for each event of the open writeset, and for each row version in an event. */
+/* Chooses info->ranged.  The table's identity and columns must have been described. */
+extern void mgrepl_footprint_describe(MgRelInfo *info, Relation rel);
+
+/* Call for each event of the open writeset. */
 extern void mgrepl_footprint_add_event(mg_event_type type, const uint8 *body);
-extern void mgrepl_footprint_add_row(const MgRelInfo *info, uint64 table_key, TupleTableSlot *row);
+
+/* Call for each event of a row, with all columns of its versions.  A missing version is NULL. */
+extern void mgrepl_footprint_add_change(const MgRelInfo *info, uint64 table_key,
+										TupleTableSlot *old, TupleTableSlot *new);
 
 /*
  * Returns the open writeset's first event with its header, or NULL if it gets no footprint.  The

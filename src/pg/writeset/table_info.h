@@ -9,6 +9,7 @@
 #include "access/attnum.h"
 #include "nodes/pg_list.h"
 
+#include "pg/writeset/region.h"
 #include "pg/writeset/value.h"
 
 /* A column whose values travel. */
@@ -41,6 +42,15 @@ typedef struct MgTableTraits
 	bool		are_known;
 	uint8		traits;
 } MgTableTraits;
+
+/* The columns that have a range in the table's regions (pg/writeset/footprint.c) */
+typedef struct MgRangedColumns
+{
+	int			n;
+	int			n_identity;		/* these come first */
+	AttrNumber	attnums[MG_REGION_COLUMNS];
+	Oid			types[MG_REGION_COLUMNS];	/* base types */
+} MgRangedColumns;
 
 struct MgRelKeys;
 
@@ -89,6 +99,7 @@ typedef struct MgRelInfo
 	/* other nodes find a row by these columns; 0: by all, as the identical row */
 	int			n_identity;
 	AttrNumber *identity_columns;
+	MgRangedColumns ranged;
 
 	struct MgRelKeys *keys;		/* pg/capture/keys.h */
 	struct MgValueKeys *value_keys; /* pg/capture/value_keys.h; NULL until SERIALIZABLE needs it */

@@ -41,6 +41,11 @@ CREATE ROLE app;
 GRANT SELECT ON t, secret TO app;
 ALTER TABLE secret ENABLE ROW LEVEL SECURITY;
 CREATE POLICY p ON secret USING (id IN (SELECT id FROM t));
+CREATE TABLE post (id int PRIMARY KEY, author int, topic text, v int);
+CREATE INDEX ON post (author);
+CREATE INDEX ON post (topic) WHERE v < 0;
+ALTER TABLE post ALTER topic SET STORAGE EXTERNAL;
+INSERT INTO post VALUES (1, 1, 'a', 0), (2, 2, 'b', 0), (4, NULL, NULL, 0), (6, 6, repeat('long', 2000), 0);
 CREATE TABLE journal (id int CHECK (id > 0), at timestamptz DEFAULT now(), twice int GENERATED ALWAYS AS (2 * id) STORED);
 CREATE INDEX ON journal (id);
 CREATE INDEX ON journal ((id + 1));
@@ -208,7 +213,7 @@ sub is_filtered
 		my $before = filtered();
 		run($session, 'BEGIN');
 		lagging("$bump; UPDATE stock SET v = v + 1 WHERE (w, name, i) = (1, 'a', 1); UPDATE parent SET v = 1;"
-			  . 'DELETE FROM journal; INSERT INTO journal VALUES (1)',
+			  . 'DELETE FROM journal; INSERT INTO journal VALUES (1); UPDATE post SET v = v + 1 WHERE id IN (1, 4)',
 			{ session => $session, statement => $statement });
 		run($session, 'ROLLBACK');
 		return 1 if filtered() > $before;
@@ -226,6 +231,8 @@ for my $statement (
 	[ 'UPDATE stock SET v = v + 1 WHERE w = $1', 2 ], [ 'UPDATE parent SET v = 2 WHERE id = $1', 2 ],
 	[ "DELETE FROM $stock", 1, 'b' ], [ 'INSERT INTO stock VALUES (1, $1, 1, 0)', 'c' ],
 	[ 'INSERT INTO stock VALUES ($1::int, $2, 1, 0)', 3, 'a' ],
+	[ 'SELECT v FROM post WHERE author = $1', 2 ], [ 'SELECT v FROM post WHERE topic = $1', 'b' ],
+	[ 'SELECT count(*) FROM journal WHERE id = $1', 2 ],
 	[ 'INSERT INTO journal VALUES ($1)', 1 ], [ 'INSERT INTO journal VALUES ($1), (2) RETURNING twice', 1 ])
 {
 	is(scalar(grep { is_filtered($_, $statement) } $literal, $generic, $sequential), 3, "no wait: $statement->[0]");
@@ -263,6 +270,16 @@ is_current($literal, "$bump; TRUNCATE stock", 'TABLE stock');
 is_current($literal, "$bump; CREATE TABLE added ()", 'TABLE added');
 is_current($literal, "$bump; SELECT lo_from_bytea(4711, 'x')", 'SELECT lo_get(4711)');
 is_current($literal, 'INSERT INTO keyless SELECT 1, 1, generate_series(1, 10000)', 'SELECT count(*) FROM keyless');
+
+# A read by another indexed column waits for the old and for the new value.
+is_current($literal, 'UPDATE post SET author = 7 WHERE id = 1', 'SELECT id FROM post WHERE author = 1');
+is_current($literal, 'UPDATE post SET author = 8 WHERE id = 1', 'SELECT id FROM post WHERE author = 8');
+is_current($literal, 'UPDATE post SET author = NULL WHERE id = 1', 'SELECT id FROM post WHERE author = 8');
+is_current($literal, 'UPDATE post SET author = 9 WHERE id = 4', 'SELECT id FROM post WHERE author = 9');
+is_current($literal, 'UPDATE post SET author = 9 WHERE id = 1', 'SELECT id FROM post WHERE author IS NULL');
+is_current($literal, q{UPDATE post SET topic = 'c' WHERE id = 2}, q{SELECT id FROM post WHERE topic = 'b'});
+is_current($literal, 'UPDATE post SET v = 5 WHERE id = 6', q{SELECT v FROM post WHERE topic = repeat('long', 2000)});
+is_current($literal, 'DELETE FROM post WHERE id = 2', 'SELECT id FROM post WHERE author = 2');
 
 # An insertion into a table without a primary key can still read.
 is_current($literal, $bump, $_)
