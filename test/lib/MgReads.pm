@@ -79,7 +79,8 @@ sub schema
 my @conditions = (
 	('a = A AND b = B') x 4, 'a = C', 'C = a AND b < B', 'b = B', 'a >= C', 'C >= a', 'C < a', 'a <> A',
 	'a BETWEEN A AND A', 'a IN (A, A)', 'b = ANY (ARRAY[B, NULL, B]::int[])', 'b <> ALL (ARRAY[B, B]::int[])',
-	'b > ANY (ARRAY[B, B]::int[])', 'a = A OR b = B', '(a, b) > (A, B)', 'v = B', 'b = v', 'NOT a = A');
+	'b > ANY (ARRAY[B, B]::int[])', 'a = A OR b = B', '(a, b) > (A, B)', 'v = B', 'b = v', 'NOT a = A',
+	'b = B + 1', 'b = 4 - B::bigint', 'b BETWEEN B - 1 AND B::smallint + 1 - 2', 'b = B * 1', 'b = v + B');
 my @writes = (
 	('UPDATE T SET v = v + 10 WHERE ?', 'DELETE FROM T WHERE ?', 'INSERT INTO T VALUES (A, B, B)') x 2,
 	'UPDATE T SET a = A WHERE a = A', 'UPDATE T SET b = b + 1 WHERE ?', 'INSERT INTO T VALUES (A, B, 7), (A, B, 8)',

@@ -129,7 +129,7 @@ my %work = (
 	} ],
 	read_then_write => [ 'account', sub {
 		my $id = key($accounts);
-		transaction(statement('SELECT balance FROM account WHERE id = $1', $id), statement($credit, 1, $id));
+		transaction(statement('SELECT balance FROM account WHERE id = $1 + 1', $id - 1), statement($credit, 1, $id));
 	} ],
 	savepoint => [ 'account', sub {
 		my ($id, $other) = ascending(2, $accounts);

@@ -6,6 +6,9 @@
 #include "access/genam.h"
 #include "access/stratnum.h"
 #include "access/transam.h"
+#include "catalog/pg_type.h"
+#include "common/int.h"
+#include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
 #include "parser/parsetree.h"
 #include "utils/array.h"
@@ -78,6 +81,57 @@ keeps_coordinate(const FuncExpr *call)
 	}
 }
 
+static bool range_of_value(const MgBounds *bounds, const Node *expr, MgScale scale, MgRange *range);
+
+/* Returns 1 for an addition of integers, -1 for a subtraction, and otherwise 0. */
+static int
+sign_of_operation(const OpExpr *op)
+{
+	switch (op->opfuncid)
+	{
+		case F_INT24PL:
+		case F_INT28PL:
+		case F_INT42PL:
+		case F_INT48PL:
+		case F_INT4PL:
+		case F_INT82PL:
+		case F_INT84PL:
+		case F_INT8PL:
+			return 1;
+		case F_INT24MI:
+		case F_INT28MI:
+		case F_INT42MI:
+		case F_INT48MI:
+		case F_INT4MI:
+		case F_INT82MI:
+		case F_INT84MI:
+		case F_INT8MI:
+			return -1;
+		default:
+			return 0;
+	}
+}
+
+/* Returns false unless this is a sum or difference of known integers that does not overflow. */
+static bool
+range_of_sum(const MgBounds *bounds, const OpExpr *op, MgRange *range)
+{
+	int			sign = sign_of_operation(op);
+	MgRange		left;
+	MgRange		right;
+	int64		result;
+
+	check_stack_depth();
+	if (sign == 0 || !range_of_value(bounds, linitial(op->args), MG_SCALE_INTEGER, &left) ||
+		!range_of_value(bounds, lsecond(op->args), MG_SCALE_INTEGER, &right))
+		return false;
+	if (sign > 0 ? pg_add_s64_overflow(left.low, right.low, &result) :
+		pg_sub_s64_overflow(left.low, right.low, &result))
+		return false;
+	range->low = range->high = result;
+	return op->opresulttype == INT8OID || (result >= PG_INT32_MIN && result <= PG_INT32_MAX);
+}
+
 /* Returns false unless the expression has a known value on this scale. */
 static bool
 range_of_value(const MgBounds *bounds, const Node *expr, MgScale scale, MgRange *range)
@@ -86,6 +140,8 @@ range_of_value(const MgBounds *bounds, const Node *expr, MgScale scale, MgRange 
 
 	while (IsA(expr, FuncExpr) && keeps_coordinate((const FuncExpr *) expr))
 		expr = linitial(((const FuncExpr *) expr)->args);
+	if (IsA(expr, OpExpr) && scale == MG_SCALE_INTEGER)
+		return range_of_sum(bounds, (const OpExpr *) expr, range);
 	if (mgrepl_scale_of(exprType(expr)) != scale || !find_datum(bounds, expr, &value))
 		return false;
 	range->low = range->high = mgrepl_coordinate(exprType(expr), value);

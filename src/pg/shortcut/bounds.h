@@ -1,8 +1,8 @@
 /*
  * pg/shortcut/bounds.h - narrows the region of a table that a plan node reads.
  *
- * Only constants and the client's parameters count as values.  No expression is evaluated, and
- * whatever is not recognized leaves the region unchanged.
+ * Only constants, the client's parameters, and sums and differences of such integers count as
+ * values.  No function is called, and whatever is not recognized leaves the region unchanged.
  */
 #ifndef MGREPL_SHORTCUT_BOUNDS_H
 #define MGREPL_SHORTCUT_BOUNDS_H

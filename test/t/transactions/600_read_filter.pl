@@ -224,6 +224,7 @@ sub is_filtered
 for my $statement (
 	['TABLE one'], [ 'SELECT v FROM t WHERE id = $1', 2 ],
 	[ 'SELECT DISTINCT v FROM t WHERE id BETWEEN $1 AND $2 ORDER BY v', 2, 5 ],
+	[ 'SELECT v FROM t WHERE id BETWEEN $1 + 1 AND 9 - $2::bigint', 1, 2 ],
 	[ 'SELECT sum(v) FROM t WHERE id = ANY ($1)', '{2,3}' ],
 	[ "SELECT coalesce(min(i), 0) FROM $stock", 1, 'b' ],
 	[ "SELECT v FROM $stock AND i = \$3::int FOR UPDATE", 1, 'a', 2 ],
@@ -257,6 +258,7 @@ is_current($literal, $bump, $_)
   'INSERT INTO ruled VALUES (1) RETURNING id', q{SELECT table_to_xml('t', true, true, '')},
   'DECLARE c CURSOR FOR TABLE t; FETCH ALL c', 'TABLE one; TABLE t';
 is_current($literal, $bump, 'TABLE one; TABLE t', "SET TRANSACTION ISOLATION LEVEL $_") for 'REPEATABLE READ', 'SERIALIZABLE';
+is_current($generic, $bump, [ "SELECT v FROM t WHERE id = $_", 2 ]) for '$1 - 1', '3 - $1', '$1 + -1', '$1 / 2';
 is_current($generic, 'INSERT INTO t VALUES (10, 1)', [ 'SELECT $1::known', 10 ]);
 is_current($literal, 'INSERT INTO t VALUES (11, 1)', 'INSERT INTO checked VALUES (11)');
 is_current($literal, 'INSERT INTO t VALUES (12, 0)', 'SELECT count(*) FROM secret', 'SET LOCAL ROLE app');
