@@ -11,6 +11,7 @@
  */
 #include "sim/sim.h"
 
+#include "core/group/group.h"
 #include "core/keytable.h"
 #include "core/reads.h"
 
@@ -139,6 +140,7 @@ begin_read(world *w, sim_host *h, reader *r, bool lease)
 		if (i != h->index && w->hosts[i].segment == h->segment)
 			check_lease(w, h, w->reads->seen[i], "lease, after a read,");
 	w->sum.reads_by_lease++;
+	w->sum.reads_with_direct_holders += h->node->reads.direct != 0;
 	x->wants_lease = true;
 }
 

@@ -59,7 +59,7 @@
 	X(unlocked_passed) X(unlocked_refused) \
 	X(strays) X(stray_frames) X(consents) X(companions) X(split_scenes) X(closed_hosts) \
 	X(batched_entries) X(batches_wanted) X(batches_hurried) X(batches_contended) X(late_partners) \
-	X(reads_by_ticket) X(reads_by_lease) X(announcements_awaited) X(announcements_timed_out) \
+	X(reads_by_ticket) X(reads_by_lease) X(reads_with_direct_holders) X(announcements_awaited) X(announcements_timed_out) \
 	X(locks_granted) X(locks_by_lease) X(locks_fenced) X(locks_busy) X(locks_expired) X(leases_revoked) X(holes) X(deadlocks) \
 	X(rows_chosen) X(rows_skipped) \
 	X(clean_changes) X(silences_survived) \

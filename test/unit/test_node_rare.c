@@ -904,6 +904,7 @@ a_payload_is_not_repeated_while_the_leader_delays_it(void **state)
 	world	   *w = leader_and_origin(seed_of_run() + 34500, 1, 0);
 	host	   *h = &w->h[1];
 	mg_node    *leader = w->h[0].node;
+	uint32_t	fc_limit = leader->config.fc_limit;
 	const mg_origin *origin;
 
 	(void) state;
@@ -922,6 +923,7 @@ a_payload_is_not_repeated_while_the_leader_delays_it(void **state)
 		waited += mg_origin_next_to_order(leader, origin) != NULL;
 	}
 	assert_non_null(mg_origin_next_to_order(leader, origin));
+	leader->config.fc_limit = fc_limit;
 	w->h[0].unflushed = false;
 	settle(w, 2);
 	assert_int_equal(h->passed, 1);
