@@ -26,7 +26,7 @@
 #define REFUSED_LEASES		10	/* a holder that was late gets no grant for so many lease times */
 #define SAME_SEGMENT_US		10000	/* a round trip that is longer by less is never "far" */
 #define OTHER_SEGMENT_US	2000
-#define DIRECT_US			500		/* with a shorter round trip, more frames cost more than they save */
+#define DIRECT_US			500		/* below it, the additional frames cost more than they save */
 #define SEARCHED_BYTES		262144	/* the budget for finding a notification in a writeset */
 
 int64_t
