@@ -323,11 +323,23 @@ confirm_entry(mg_node *node, mg_seqno seqno)
 }
 
 /*
+ * Is this node's flush of the entry no reason to delay the confirmation?  That is so if the node is
+ * no partner.  It is also so for a follower's entry on a follower with direct holders: the flushes
+ * of the leader and the origin can make a quorum before this node's could be reported.
+ */
+static bool
+confirms_on_arrival(const mg_node *node, const mg_entry *e)
+{
+	MG_ASSERT(e->seqno <= node->appended);
+	return !mg_is_partner(node, e->seqno) ||
+		(node->reads.direct != 0 && !node->leading && e->h.origin != node->leader);
+}
+
+/*
  * An entry is confirmed when it is agreed.  Another node's entry is confirmed earlier in two cases.
  * If this segment is a quorum, agreement follows the flush at once, so the flush's acknowledgement
  * serves.  And after half a round trip, the origin would begin to wait for this node alone.
- * A node that is no partner for the entry has no flush to wait for.  Direct holders need the
- * origin's confirmation too, so it then treats its own entries in the same way.
+ * Direct holders need the origin's confirmation too, so it then treats its own entries alike.
  */
 static void
 confirm_entries(mg_node *node)
@@ -340,7 +352,7 @@ confirm_entries(mg_node *node)
 	{
 		const mg_entry *e = mg_entry_at(node, s);
 		bool		is_awaited = e->h.origin != node->self || reads->direct != 0;
-		bool		is_done = s <= flushed || (s <= node->appended && !mg_is_partner(node, s));
+		bool		is_done = s <= flushed || (s <= node->appended && confirms_on_arrival(node, e));
 
 		if ((is_awaited && (is_done || node->now_us - e->since_us >= reads->patience_us)) ||
 			(s <= node->appended && mg_quorum_has(node, e)))

@@ -276,19 +276,13 @@ count_late_holders(void)
 }
 
 static void
-distant_holders_deliver_together_with_the_origin(void **state)
+distant_holders_do_not_wait_for_the_origin(void **state)
 {
 	(void) state;
 	for (int n = 3; n <= NODES; n++)
 	{
 		begin(n);
 		read_with_delay(ZONES_US);
-		for (int origin = 0; origin < n; origin++)
-		{
-			(void) commit(origin);
-			for (int i = 0; i < n; i++)
-				assert_int_equal(t.w->h[i].delivered, t.w->h[origin].delivered);
-		}
 		assert_int_equal(count_late_holders(), 0);
 
 		/* On a fast network, they learn of it later, which saves frames. */
@@ -296,6 +290,23 @@ distant_holders_deliver_together_with_the_origin(void **state)
 		assert_in_range(count_late_holders(), COMMITS / 2, n * COMMITS);
 		end();
 	}
+}
+
+/* Either commit needs one round trip and one flush, although all nodes must confirm it. */
+static void
+a_distant_follower_commits_as_fast_as_the_leader(void **state)
+{
+	int64_t		leader_us;
+
+	(void) state;
+	begin(3);
+	read_with_delay(ZONES_US);
+	for (int i = 0; i < 3; i++)
+		t.disks[i].takes_us = 2 * ZONES_US;
+	leader_us = commit(0);
+	run_for(BATCH_US);
+	assert_int_equal(commit(1), leader_us);
+	end();
 }
 
 /* Busy processors delay frames too, and more frames would then make matters worse. */
@@ -438,7 +449,8 @@ main(void)
 		cmocka_unit_test(a_waiting_session_does_not_wait_for_the_batch),
 		cmocka_unit_test(holders_of_leases_confirm_without_a_flush),
 		cmocka_unit_test(renewals_of_leases_share_the_frames_of_commits),
-		cmocka_unit_test(distant_holders_deliver_together_with_the_origin),
+		cmocka_unit_test(distant_holders_do_not_wait_for_the_origin),
+		cmocka_unit_test(a_distant_follower_commits_as_fast_as_the_leader),
 		cmocka_unit_test(a_few_slow_round_trips_make_no_holder_direct),
 		cmocka_unit_test(an_idle_partner_delivers_once_per_interval),
 		cmocka_unit_test(a_release_waits_only_until_another_node_wants_the_lock),
