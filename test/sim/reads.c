@@ -140,7 +140,7 @@ begin_read(world *w, sim_host *h, reader *r, bool lease)
 		if (i != h->index && w->hosts[i].segment == h->segment)
 			check_lease(w, h, w->reads->seen[i], "lease, after a read,");
 	w->sum.reads_by_lease++;
-	w->sum.reads_with_direct_holders += h->node->reads.direct != 0;
+	w->sum.reads_with_direct_holders += h->node != NULL && h->node->reads.direct != 0;
 	x->wants_lease = true;
 }
 
