@@ -93,7 +93,7 @@ typedef enum mg_event_type
 	MG_EVENT_STATEMENT = 6,		/* SQL text with its environment */
 	MG_EVENT_SEQUENCE = 7,
 	MG_EVENT_MESSAGE = 8,
-	MG_EVENT_LOCK = 9,			/* a row that was locked and not changed */
+	MG_EVENT_LOCK = 9,			/* a row lock that no change of the row implies */
 	MG_EVENT_LOCK_TABLE = 10,
 	MG_EVENT_NOTIFY = 11,
 	MG_EVENT_LARGE_OBJECT = 12,
