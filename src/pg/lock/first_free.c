@@ -2,8 +2,8 @@
  * pg/lock/first_free.c - see first_free.h.
  *
  * When a LockRows node first reads ahead, its input gets a wrapper, which returns the rows that
- * have been read before any others.  They depend only on the statement's snapshot, and stay
- * unlocked.  So they remain valid for as long as a cursor is open.
+ * have been read before any others.  They come from the statement's snapshot, and stay unlocked.
+ * So a cursor can return them later, although clock_timestamp() has been evaluated for them early.
  */
 #include "postgres.h"
 
@@ -12,6 +12,7 @@
 #include "lib/ilist.h"
 #include "miscadmin.h"
 #include "tcop/pquery.h"
+#include "utils/rel.h"
 
 #include "pg/lock/first_free.h"
 #include "pg/lock/held_locks.h"
@@ -286,15 +287,23 @@ adapt_window(const MgFirstFree *search, int n_skipped)
 
 /* ---- entry points ---- */
 
+/* Does the client use a portal that an earlier command has opened, or has begun to read? */
+static bool
+continues_portal(Portal portal)
+{
+	return !portal->atStart ||
+		(portal->name[0] != '\0' && portal->creation_time != GetCurrentStatementStartTimestamp());
+}
+
 /*
  * Returns a seqno that covers the commits that were acknowledged before the client's statement.
- * Only the wait for current data shows that.  A portal may be continued without such a wait.
+ * Only the wait for current data shows that, and FETCH and Execute have no such wait.
  */
 static uint64
 acknowledged_commits(void)
 {
 	if (!mgrepl_statement_has_waited() || mgrepl_lacks_sync_wait() || mgrepl_dirty_reads ||
-		ActivePortal == NULL || !ActivePortal->atStart)
+		ActivePortal == NULL || continues_portal(ActivePortal))
 		return PG_UINT64_MAX;
 	return Max(mgrepl_order_committed(), mgrepl_xact()->backlog_index);
 }
@@ -316,7 +325,7 @@ TupleTableSlot *
 mgrepl_first_free_choose(MgFirstFree *search, TupleTableSlot *row)
 {
 	int			window = window_size(search);
-	uint32		mark = mgrepl_held_locks_mark();
+	uint32		mark;
 	Candidates	candidates;
 	Lookahead  *ahead;
 	int			n_busy;
@@ -339,6 +348,9 @@ mgrepl_first_free_choose(MgFirstFree *search, TupleTableSlot *row)
 	candidates.offsets[0] = 0;
 	add_candidates(ahead, window, &candidates);
 	mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_FIRST_FREE, 1);
+
+	/* Naming a row can release locks that an outer statement has taken ahead. */
+	mark = mgrepl_held_locks_mark();
 	is_granted = mgrepl_hold_first_free(candidates.names, candidates.n, search->seen, &n_busy);
 	adapt_window(search, n_busy);
 

@@ -185,6 +185,18 @@ wait_for_worker("wait_event_type = 'Extension'");
 $c->resume($near);
 is(outcome($worker->finish), 14,
 	'a row whose holder committed before the statement is not skipped');
+
+# FETCH does not wait for current data, so its node need not know of the commit.
+must($worker,
+	"DECLARE late CURSOR FOR SELECT id FROM fresh WHERE id NOT IN (11, 13, 14) ORDER BY id $skip");
+$c->pause_appliers($near);
+must($deleter,
+	'BEGIN; SELECT FROM fresh WHERE id = 15 FOR UPDATE; INSERT INTO log VALUES (2); COMMIT');
+wait_released($deleter, $deleter);
+$worker->start('FETCH late');
+wait_for_worker("wait_event_type = 'Extension'");
+$c->resume($near);
+is(outcome($worker->finish), 15, '... nor one whose holder committed between DECLARE and FETCH');
 must($_, 'ROLLBACK') for $worker, $holder;
 
 $c->same_content('the nodes are equal');
