@@ -538,7 +538,7 @@ add_row(mg_event_type type, const MgRowChange *change, uint8 flags,
 		(void) mgrepl_evaluate(&info->evaluated[i], change->new, change->number);
 
 	/* The footprint needs an update's old version even if the event omits it. */
-	mgrepl_footprint_add_change(info, mgrepl_keys_table(info->keys),
+	mgrepl_footprint_add_change(info, mgrepl_keys_table(info->keys), type,
 								change->old != NULL ? change->old : change->unchanged, change->new);
 	mgrepl_open_begin_event();
 	if (info->needs == 0 ||

@@ -209,18 +209,24 @@ add_version(const MgRangedColumns *ranged, uint64 table_key, TupleTableSlot *row
 }
 
 void
-mgrepl_footprint_add_change(const MgRelInfo *info, uint64 table_key, TupleTableSlot *old,
-							TupleTableSlot *new)
+mgrepl_footprint_add_change(const MgRelInfo *info, uint64 table_key, mg_event_type type,
+							TupleTableSlot *old, TupleTableSlot *new)
 {
+	MgRangedColumns ranged = info->ranged;
+
 	follow_writeset();
+
+	/* A row locked FOR KEY SHARE has only its keys here, and others may update the rest. */
+	if (type == MG_EVENT_LOCK)
+		ranged.n = ranged.n_identity;
 
 	/* Hooks read mgrepl's own tables, which no plan shows. */
 	if (info->uses_reserve)
 		footprint.is_unknown = true;
 	if (old != NULL && !footprint.is_unknown)
-		add_version(&info->ranged, table_key, old);
+		add_version(&ranged, table_key, old);
 	if (new != NULL && !footprint.is_unknown)
-		add_version(&info->ranged, table_key, new);
+		add_version(&ranged, table_key, new);
 }
 
 const mg_buf *

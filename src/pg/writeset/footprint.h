@@ -24,8 +24,11 @@ extern void mgrepl_footprint_describe(MgRelInfo *info, Relation rel);
 /* Call for each event of the open writeset. */
 extern void mgrepl_footprint_add_event(mg_event_type type, const uint8 *body);
 
-/* Call for each event of a row, with all columns of its versions.  A missing version is NULL. */
-extern void mgrepl_footprint_add_change(const MgRelInfo *info, uint64 table_key,
+/*
+ * Call for each event of a row, with all columns of its versions.  A missing version is NULL.  For
+ * a lock, the columns of the identity suffice.
+ */
+extern void mgrepl_footprint_add_change(const MgRelInfo *info, uint64 table_key, mg_event_type type,
 										TupleTableSlot *old, TupleTableSlot *new);
 
 /*

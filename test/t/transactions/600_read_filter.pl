@@ -283,6 +283,10 @@ is_current($literal, q{UPDATE post SET topic = 'c' WHERE id = 2}, q{SELECT id FR
 is_current($literal, 'UPDATE post SET v = 5 WHERE id = 6', q{SELECT v FROM post WHERE topic = repeat('long', 2000)});
 is_current($literal, 'DELETE FROM post WHERE id = 2', 'SELECT id FROM post WHERE author = 2');
 
+# The applier of a row lock would abort a locker that did not wait, whichever column finds the row.
+is_current($literal, "SELECT FROM post WHERE id = 6 FOR $_; $bump", 'SELECT FROM post WHERE author = 6 FOR UPDATE')
+  for 'SHARE', 'KEY SHARE';
+
 # An insertion into a table without a primary key can still read.
 is_current($literal, $bump, $_)
   for 'INSERT INTO bare_copied VALUES (1) RETURNING v', 'INSERT INTO journal SELECT v FROM t RETURNING id',
