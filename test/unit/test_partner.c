@@ -9,6 +9,7 @@
 #define STEP_US		INT64_C(100)
 #define ZONES_US	INT64_C(750)	/* a step between availability zones */
 #define BATCH_US	INT64_C(10000)
+#define SECOND_US	INT64_C(1000000)
 #define FAST_US		(10 * STEP_US)	/* a commit that waits for no timer */
 #define COMMITS		200
 #define KEYS		(UINT64_C(1) << 40)
@@ -247,17 +248,25 @@ renewals_of_leases_share_the_frames_of_commits(void **state)
 	end();
 }
 
-/* From now on, frames take this long, and all nodes have readers. */
+/*
+ * From now on, frames take this long, and all nodes have readers.  The measured delay rises slowly,
+ * but falls with the next measurement.
+ */
 static void
 read_with_delay(int64_t step_us)
 {
+	int64_t		settles_us = step_us > t.step_us ? 25 * SECOND_US : 2 * SECOND_US;
+
 	t.step_us = step_us;
 	t.reads = true;
 	t.ticket = 1;
-	run_for(4000 * BATCH_US);	/* the measured delay rises slowly */
+	run_for(settles_us);
 }
 
-/* Returns how often another node had not delivered a commit one step after its origin. */
+/*
+ * Returns how often a follower delivered a commit later than its origin.  The leader may take one
+ * more step, because a follower's flush has yet to be reported to it.
+ */
 static int
 count_late_holders(void)
 {
@@ -268,9 +277,10 @@ count_late_holders(void)
 		int			origin = k % t.w->n;
 
 		(void) commit(origin);
-		step();
-		for (int i = 0; i < t.w->n; i++)
+		for (int i = 1; i < t.w->n; i++)
 			late += t.w->h[i].delivered < t.w->h[origin].delivered;
+		step();
+		late += t.w->h[0].delivered < t.w->h[origin].delivered;
 	}
 	return late;
 }
@@ -460,5 +470,6 @@ main(void)
 	};
 
 	test_seed("test_partner");
+	cmocka_set_test_filter(getenv("MG_TEST"));	/* one alone, by its name */
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
