@@ -4,6 +4,8 @@
  */
 #include "cluster.h"
 
+#define SLOW_LINK_US	10000	/* longer than any round trip of the other links */
+
 typedef struct disk
 {
 	mg_seqno	seqno;
@@ -266,8 +268,48 @@ a_member_from_before_the_rollback_follows_no_leader(void **state)
 }
 
 /*
+ * Nodes 0 and 1 restart several times, are rolled back, and elect a leader.  Node 2 then starts
+ * with a newer snapshot.  Its data has lost the last commits in a crash, and its log has not.
+ * Sets *common to the last seqno that all three share.
+ */
+static world *
+newer_snapshot_returns(int restarts, mg_seqno *common)
+{
+	world	   *w = three_members(seed_of_run() + 14030);
+	host	   *newest = &w->h[2];
+	disk		before[2];
+	mg_seqno	applied;
+
+	settle(w, 3);
+	for (int i = 0; i < 2; i++)
+		take_copy(w, i, &before[i]);
+	for (int k = 0; k < 2 * restarts; k++)
+	{
+		restart(w, k % 2);
+		wait_synced(w, 3);
+		settle(w, 3);
+	}
+	applied = newest->committed;
+	write_past(w, 3, applied + 20);
+	newest->cut = true;
+	while (w->n_frames > 0)
+		free(w->frames[--w->n_frames].bytes);
+	for (int i = 0; i < 2; i++)
+		roll_back(w, i, &before[i]);
+	wait_synced(w, 2);
+
+	newest->committed = applied;
+	newest->has_own_history = true;
+	restart(w, 2);
+	newest->cut = false;
+	*common = before[0].seqno;
+	return w;
+}
+
+/*
  * The third member knows later generations of the two others, so it takes their frames for delayed
- * ones.  Its data has lost the last commits in a crash, and its log has not.
+ * ones.  If it has promised a higher epoch, the leader starts an election.  The follower's vote
+ * arrives before the third member's NOT_MEMBER here, so the leader stays.
  */
 static void
 a_member_with_a_newer_snapshot_reports_its_commits(void **state)
@@ -275,34 +317,13 @@ a_member_with_a_newer_snapshot_reports_its_commits(void **state)
 	(void) state;
 	for (int restarts = 1; restarts <= 3; restarts++)
 	{
-		world	   *w = three_members(seed_of_run() + 14030);
+		mg_seqno	common;
+		world	   *w = newer_snapshot_returns(restarts, &common);
 		host	   *newest = &w->h[2];
-		disk		before[2];
-		mg_seqno	applied;
+		mg_seqno	applied = newest->committed;
 		mg_kept		kept;
 
-		settle(w, 3);
-		for (int i = 0; i < 2; i++)
-			take_copy(w, i, &before[i]);
-		for (int k = 0; k < 2 * restarts; k++)
-		{
-			restart(w, k % 2);
-			wait_synced(w, 3);
-			settle(w, 3);
-		}
-		applied = newest->committed;
-		write_past(w, 3, applied + 20);
-		newest->cut = true;
-		while (w->n_frames > 0)
-			free(w->frames[--w->n_frames].bytes);
-		for (int i = 0; i < 2; i++)
-			roll_back(w, i, &before[i]);
-		wait_synced(w, 2);
-
-		newest->committed = applied;
-		newest->has_own_history = true;
-		restart(w, 2);
-		newest->cut = false;
+		newest->lag_us = SLOW_LINK_US;
 		for (int64_t until = w->now + 30000000; w->now < until && !newest->evicted;)
 			run(w, 1, 0);
 		assert_non_null(mg_node_identity_loss(newest->node));
@@ -310,9 +331,38 @@ a_member_with_a_newer_snapshot_reports_its_commits(void **state)
 		newest->committed = newest->delivered;
 		asks_to_join(w, 2);
 		assert_true(mg_node_own_kept(newest->node, &kept));
-		assert_true(kept.first <= before[0].seqno + 1 && kept.last > applied);
+		assert_true(kept.first <= common + 1 && kept.last > applied);
 		world_free(w);
 	}
+}
+
+/*
+ * In the opposite order, the two others learn that their disks are old copies.  No majority is left
+ * then, and the third member keeps its identity and its log for mgrepl.resume().
+ */
+static void
+old_copies_yield_to_a_newer_snapshot_during_an_election(void **state)
+{
+	mg_seqno	common;
+	world	   *w = newer_snapshot_returns(3, &common);
+	host	   *newest = &w->h[2];
+	mg_seqno	last = newest->log_last;
+
+	(void) state;
+	w->h[0].lag_us = w->h[1].lag_us = SLOW_LINK_US;
+	for (int64_t until = w->now + 10000000; w->now < until;)
+	{
+		run(w, 1, 0);
+		assert_int_equal(mg_node_get_state(newest->node), MG_STATE_NON_PRIMARY);
+	}
+	for (int i = 0; i < 2; i++)
+	{
+		assert_non_null(mg_node_identity_loss(w->h[i].node));
+		assert_non_null(strstr(mg_node_identity_loss(w->h[i].node), "old copy"));
+	}
+	assert_false(newest->evicted);
+	assert_int_equal(newest->log_last, last);
+	world_free(w);
 }
 
 /* Nodes 1 and 2 hold the entries that node 0 holds.  Node 1 comes back by a snapshot, and is the last member. */
@@ -428,6 +478,7 @@ main(void)
 		cmocka_unit_test(a_forced_leader_obeys_no_stranger_of_a_higher_epoch),
 		cmocka_unit_test(a_joiner_from_before_the_rollback_is_refused),
 		cmocka_unit_test(a_member_with_a_newer_snapshot_reports_its_commits),
+		cmocka_unit_test(old_copies_yield_to_a_newer_snapshot_during_an_election),
 		cmocka_unit_test(a_member_from_before_the_rollback_follows_no_leader),
 		cmocka_unit_test(data_that_differed_is_joined_by_snapshots_alone),
 		cmocka_unit_test(a_bootstrap_that_voids_an_outcome_breaks_the_history),
