@@ -181,12 +181,17 @@ request(Oid relid, uint64 key, LOCKMODE mode)
 		mgrepl_hold_table_if_free(key, (mg_lock_mode) mode);
 	else if (!mgrepl_hold_lock(MG_LOCK_TABLE, key, (mg_lock_mode) mode, wait && !restarts))
 	{
-		if (restarts)
-			mgrepl_table_requests->refused = true;
+		if (!restarts)
+			ereport(ERROR,
+					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+					 errmsg("could not obtain lock on relation \"%s\"", get_rel_name(relid))));
+
+		/* One server would wait here, so no exception handler may catch this error. */
+		mgrepl_table_requests->refused = true;
 		ereport(ERROR,
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 				 errmsg("could not obtain lock on relation \"%s\"", get_rel_name(relid)),
-				 restarts ? mgrepl_errfinal() : 0));
+				 mgrepl_errfinal()));
 	}
 }
 
