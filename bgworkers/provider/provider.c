@@ -473,7 +473,8 @@ round_inputs(void)
 	mgrepl_provider_spool_advance();
 	if (!mg_replica_take_flush(&mgrepl_me.replica))
 		mgrepl_provider_disk_is_broken(mgrepl_me.replica.trouble);
-	mgrepl_provider_take_submissions();
+	if (!mg_replica_gathers(&mgrepl_me.replica))
+		mgrepl_provider_take_submissions();
 
 	if (mg_replica_tick(&mgrepl_me.replica))
 	{
@@ -604,10 +605,10 @@ sleep_for(long timeout_ms)
  * progress: to find blocked appliers, to pass released locks on, and to tell the other nodes.
  */
 static long
-patience_ms(void)
+patience_ms(bool gathers)
 {
 	bool		commits = mgrepl_me.committed < mgrepl_order_published();
-	bool		is_urgent = mg_node_wants_tick(mgrepl_me.node) || mgrepl_me.first_pending < mgrepl_me.n_pending ||
+	bool		is_urgent = gathers || mg_node_wants_tick(mgrepl_me.node) || mgrepl_me.first_pending < mgrepl_me.n_pending ||
 		(commits && (!mg_node_is_batching(mgrepl_me.node) || mgrepl_me.now - mgrepl_me.blocked_at < BLOCKED_US)) ||
 		mgrepl_provider_shutdown_asked || mgrepl_me.evicted || mgrepl_ahead_is_waiting() ||
 		pg_atomic_read_u32(&mgrepl_shared->command.stage) == 1;
@@ -741,6 +742,7 @@ mgrepl_provider_main(Datum arg)
 	for (;;)
 	{
 		mg_node_state state;
+		bool		gathers;
 		int64		began = mg_clock_monotonic_us();
 
 		ResetLatch(MyLatch);
@@ -822,12 +824,13 @@ mgrepl_provider_main(Datum arg)
 							  mgrepl_me.now >= mgrepl_me.leave_until))
 				break;
 		}
-		if (mgrepl_submit_any())
-			continue;			/* a round takes a limited number */
+		gathers = mg_replica_gathers(&mgrepl_me.replica);
+		if (mgrepl_submit_gather(gathers) && !gathers)
+			continue;			/* their batch is next */
 		if (mgrepl_me.replica.again || mgrepl_me.replica.fx.n > 0 || mg_node_has_more(mgrepl_me.node))
 			continue;			/* on busy processors each sleep costs many times its length */
 
-		sleep_for(patience_ms());
+		sleep_for(patience_ms(gathers));
 	}
 
 	mgrepl_provider_settle_position();

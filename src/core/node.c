@@ -750,7 +750,7 @@ mg_node_wants_tick(const mg_node *node)
 {
 	return (mg_state_is_joining(node->state) && !node->over) || node->ack_lazy_us != 0 || node->appended < node->ordered ||
 		node->no_leader_us != 0 || node->leave_asked || node->more_to_deliver || node->n_large > 0 || node->n_uploads > 0 ||
-		mg_slow_leader_wants_tick(node) ||
+		mg_slow_leader_wants_tick(node) || (node->leading && node->order_gathers) ||
 		(node->probe != 0 && mg_active(node)) || mg_reads_wants_tick(node) || mg_lock_leader_wants_tick(node);
 }
 
@@ -845,6 +845,18 @@ mg_node_unordered(const mg_node *node)
 		if (node->self != 0 && node->origins[i].id == node->self && node->origins[i].next_msgno != 0)
 			return node->next_msgno - node->origins[i].next_msgno;
 	return 0;
+}
+
+uint64_t
+mg_node_undelivered(const mg_node *node)
+{
+	return node->next_msgno - node->own_undelivered;
+}
+
+bool
+mg_node_awaits_flush(const mg_node *node)
+{
+	return mg_awaits_flush(node);
 }
 
 uint64_t

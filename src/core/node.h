@@ -415,8 +415,24 @@ extern mg_seqno mg_node_stands_for(const mg_node *node);
 extern mg_seqno mg_node_held(const mg_node *node);
 extern mg_seqno mg_node_ordered(const mg_node *node);
 extern uint64_t mg_node_unordered(const mg_node *node);	/* own submissions without a place yet */
+extern uint64_t mg_node_undelivered(const mg_node *node);	/* ... and without a verdict yet */
 extern uint64_t mg_node_damaged(const mg_node *node);		/* frames refused */
 extern uint64_t mg_node_held_back_us(const mg_node *node);	/* as the leader, by flow control */
+
+/*
+ * Does a majority of the data members include one behind a slow link (core/line/line.h)?  Nothing
+ * gathers then, because a commit would wait for about a round trip before it is sent.
+ */
+extern bool mg_node_has_slow_quorum(const mg_node *node);
+
+/*
+ * Is the last entry that is being flushed still undelivered?  A further entry would then wait for
+ * the next flush anyway.  Submissions and orders gather meanwhile, but no longer than MG_GATHER_US
+ * after the previous batch (decision 0022).
+ */
+#define MG_GATHER_US	2000
+
+extern bool mg_node_awaits_flush(const mg_node *node);
 
 /* To look at; it may be another one after the next step. */
 extern const mg_cert *mg_node_cert(const mg_node *node);

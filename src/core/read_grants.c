@@ -26,7 +26,6 @@
 #define REFUSED_LEASES		10	/* a holder that was late gets no grant for so many lease times */
 #define SAME_SEGMENT_US		10000	/* a round trip that is longer by less is never "far" */
 #define OTHER_SEGMENT_US	2000
-#define DIRECT_US			500		/* below it, the additional frames cost more than they save */
 #define SEARCHED_BYTES		262144	/* the budget for finding a notification in a writeset */
 
 int64_t
@@ -272,7 +271,7 @@ direct_holders(const mg_node *node)
 	{
 		const mg_peer *p = &node->peers[i];
 
-		if (p->kind == MG_PEER_MEMBER && p->line.least_us >= DIRECT_US &&
+		if (p->kind == MG_PEER_MEMBER && mg_line_is_slow(&p->line) &&
 			p->segment == node->config.segment && mg_grants_has_holder(node, i))
 			peers |= UINT32_C(1) << i;
 	}

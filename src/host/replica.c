@@ -376,6 +376,8 @@ mg_replica_step(mg_replica *r, const mg_input *in)
 	size_t		n = r->fx.n;
 	size_t		bytes = r->fx.bytes.len;
 
+	if (in->type == MG_IN_SUBMIT && in->offset == 0)
+		r->submitted_us = r->now_us;
 	if (r->journal != NULL && !mg_journal_input(r->journal, in))
 		journal_ends(r);
 	mg_node_step(r->node, in, &r->fx);
@@ -388,6 +390,13 @@ mg_replica_begin(mg_replica *r, int64_t now_us)
 {
 	r->now_us = now_us;
 	r->again = false;
+}
+
+bool
+mg_replica_gathers(const mg_replica *r)
+{
+	return (mg_node_undelivered(r->node) > 1 || mg_node_awaits_flush(r->node)) &&
+		r->now_us - r->submitted_us < MG_GATHER_US && !mg_node_has_slow_quorum(r->node);
 }
 
 int

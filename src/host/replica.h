@@ -88,6 +88,7 @@ typedef struct mg_replica
 	bool		appended;		/* not written yet */
 	bool		wants_flush;
 	mg_journal *journal;
+	int64_t		submitted_us;	/* when the node was last given a writeset */
 	int64_t		ticked_us;
 	int64_t		searched_us;
 	void	   *buf;			/* a record that is read */
@@ -150,6 +151,17 @@ extern void mg_replica_begin(mg_replica *r, int64_t now_us);
 /* An input with the time in it, and nothing else. */
 extern mg_input mg_replica_input(const mg_replica *r, mg_input_type type);
 extern void mg_replica_step(mg_replica *r, const mg_input *in);
+
+/*
+ * Is the owner to let its submissions wait?  A round trip costs each member frames, a
+ * flush and wake-ups, for one writeset as for thirty.  So while a batch of this node is on
+ * its way, the next one gathers, and leaves when that one has its verdicts.  It also gathers
+ * while mg_node_awaits_flush(), and then shares a frame with the acknowledgement of that flush.
+ * A batch that takes longer than MG_GATHER_US, on a slow disk or a long way, holds nothing
+ * back: an owner that is told to wait looks again by then (decision 0022).  Nothing gathers
+ * with mg_node_has_slow_quorum().
+ */
+extern bool mg_replica_gathers(const mg_replica *r);
 
 extern int	mg_replica_take_frames(mg_replica *r);	/* how many came */
 extern bool mg_replica_take_flush(mg_replica *r) MG_MUST_USE;	/* and where the log begins */

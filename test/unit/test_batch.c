@@ -4,6 +4,17 @@
 #include "cluster.h"
 #include "seed.h"
 
+/* The leader has measured this many of its links as slow. */
+static void
+set_slow_links(world *w, int slow)
+{
+	mg_node    *leader = w->h[0].node;
+
+	for (int i = 0; i < leader->n_peers; i++)
+		if (leader->peers[i].kind == MG_PEER_MEMBER)
+			leader->peers[i].line.least_us = slow-- > 0 ? MG_LINE_SLOW_US : 1;
+}
+
 /* Three idle nodes, of which node 0 leads.  Time passes only where a test says so. */
 static int
 begin(void **state)
@@ -13,6 +24,7 @@ begin(void **state)
 	settle(w, 3);
 	for (int k = 0; k < 20; k++)
 		world_step(w, 10, 0);
+	set_slow_links(w, 0);
 	*state = w;
 	return 0;
 }
@@ -62,12 +74,46 @@ receive_all(world *w, int to)
 	}
 }
 
+/* The leader orders one writeset, and gets two more before its log is flushed. */
+static mg_seqno
+submit_during_flush(world *w)
+{
+	mg_seqno	before = mg_node_ordered(w->h[0].node);
+
+	for (int slot = 0; slot < 3; slot++)
+	{
+		submit(w, 0, slot, 5000);
+		end_round(w, 0);
+		assert_int_equal(mg_node_ordered(w->h[0].node), before + 1);
+	}
+	return before;
+}
+
 static void
-orders_do_not_wait_for_the_flush_of_the_leader(void **state)
+orders_wait_for_the_flush_of_the_leader(void **state)
+{
+	world	   *w = *state;
+	mg_seqno	before = submit_during_flush(w);
+
+	flush_log(w, 0);
+	end_round(w, 0);
+	assert_int_equal(mg_node_ordered(w->h[0].node), before + 3);
+}
+
+static void
+one_slow_link_of_two_leaves_the_batches(void **state)
+{
+	set_slow_links(*state, 1);
+	(void) submit_during_flush(*state);
+}
+
+static void
+orders_do_not_wait_if_a_majority_needs_a_slow_link(void **state)
 {
 	world	   *w = *state;
 	mg_seqno	before = mg_node_ordered(w->h[0].node);
 
+	set_slow_links(w, 2);
 	for (int slot = 0; slot < 3; slot++)
 	{
 		submit(w, 0, slot, 5000);
@@ -75,6 +121,36 @@ orders_do_not_wait_for_the_flush_of_the_leader(void **state)
 		assert_int_equal(mg_node_ordered(w->h[0].node), before + slot + 1);
 	}
 	assert_int_equal(w->h[0].flushed, before);
+}
+
+static void
+a_slow_flush_delays_orders_for_a_limited_time(void **state)
+{
+	world	   *w = *state;
+	mg_seqno	before = submit_during_flush(w);
+
+	assert_true(mg_node_wants_tick(w->h[0].node));
+	w->now += MG_GATHER_US;
+	end_round(w, 0);
+	assert_int_equal(mg_node_ordered(w->h[0].node), before + 3);
+}
+
+static void
+a_flush_that_the_majority_has_overtaken_delays_nothing(void **state)
+{
+	world	   *w = *state;
+	mg_seqno	before = submit_during_flush(w);
+
+	for (int i = 1; i < 3; i++)
+	{
+		receive_all(w, i);
+		end_round(w, i);
+		flush_log(w, i);
+		end_round(w, i);
+	}
+	receive_all(w, 0);
+	end_round(w, 0);
+	assert_int_equal(mg_node_ordered(w->h[0].node), before + 3);
 }
 
 static void
@@ -157,7 +233,13 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(orders_do_not_wait_for_the_flush_of_the_leader, begin, end),
+		cmocka_unit_test_setup_teardown(orders_wait_for_the_flush_of_the_leader, begin, end),
+		cmocka_unit_test_setup_teardown(one_slow_link_of_two_leaves_the_batches, begin, end),
+		cmocka_unit_test_setup_teardown(orders_do_not_wait_if_a_majority_needs_a_slow_link,
+										begin, end),
+		cmocka_unit_test_setup_teardown(a_slow_flush_delays_orders_for_a_limited_time, begin, end),
+		cmocka_unit_test_setup_teardown(a_flush_that_the_majority_has_overtaken_delays_nothing,
+										begin, end),
 		cmocka_unit_test_setup_teardown(the_writesets_of_an_origin_stay_together, begin, end),
 		cmocka_unit_test_setup_teardown(a_peer_gets_one_frame_in_a_round, begin, end),
 		cmocka_unit_test_setup_teardown(followers_learn_of_rows_with_a_later_frame, begin, end),

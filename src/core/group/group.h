@@ -623,6 +623,7 @@ struct mg_node
 	uint32_t	order_turn;		/* round robin over origins */
 	uint32_t	order_run;		/* seqnos that this origin has got in its turn */
 	int64_t		ordered_us;		/* when a message was last ordered */
+	bool		order_gathers;	/* a message waits for the leader's flush */
 
 	mg_buf		out_all;		/* frame being built for all data members */
 	mg_buf		out_clients;	/* its copy for those that get the payloads from a relay */
@@ -747,6 +748,15 @@ static inline bool
 mg_peer_is_far_behind(const mg_peer *p)
 {
 	return p->acked && p->stuck == 0 && !p->differs && p->delivered >= p->committed + MG_UNCOMMITTED_MAX;
+}
+
+/* See mg_node_awaits_flush(). */
+static inline bool
+mg_awaits_flush(const mg_node *node)
+{
+	mg_seqno	last = node->partners.flush_due_us != 0 ? node->partners.flushing : node->appended;
+
+	return node->flushed < last && node->delivered < last;
 }
 
 static inline bool

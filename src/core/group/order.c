@@ -5,6 +5,8 @@
  * How: at the end of a round every waiting message gets the next seqno, round robin
  * over the origins, and all orders of the round travel in one message.  An origin gets
  * several seqnos in its turn, because an applier's group ends at each local writeset.
+ * On a fast network, messages that arrive during the leader's flush wait for its end
+ * (decision 0022).
  */
 #include "core/group/group.h"
 
@@ -129,9 +131,12 @@ mg_order_pending(mg_node *node)
 	mg_seqno	floor = 0;
 	uint32_t	idle = 0;
 	bool		held_back = false;
+	bool		gathers = mg_awaits_flush(node) && node->now_us - node->ordered_us < MG_GATHER_US &&
+		!mg_node_has_slow_quorum(node);
 	bool		is_busy = node->now_us - node->ordered_us < node->config.batch_us;
 	mg_flow_limit limit = {0};
 
+	node->order_gathers = false;
 	if (node->leading)
 		limit = mg_flow_judge(node);
 	while (limit.seqno != 0 && idle <= MG_MEMBERS_MAX && n < MG_ORDER_BATCH_MAX)
@@ -151,6 +156,11 @@ mg_order_pending(mg_node *node)
 		{
 			held_back = true;
 			break;				/* it is the first in the next round */
+		}
+		if (gathers)
+		{
+			node->order_gathers = true;
+			break;
 		}
 		MG_ASSERT(p->bytes != NULL);
 		idle = 0;

@@ -151,6 +151,26 @@ mg_lines_round(mg_node *node)
 }
 
 bool
+mg_node_has_slow_quorum(const mg_node *node)
+{
+	int			fast = 1;		/* this node */
+	int			slow = 0;
+
+	for (int i = 0; i < node->n_peers; i++)
+	{
+		const mg_peer *p = &node->peers[i];
+
+		if (p->kind != MG_PEER_MEMBER || !is_measured(node, p))
+			continue;
+		if (mg_line_is_slow(&p->line))
+			slow++;
+		else
+			fast++;
+	}
+	return slow >= fast;
+}
+
+bool
 mg_line_has_room(const mg_node *node, int i)
 {
 	const mg_line *line = &node->peers[i].line;
@@ -199,8 +219,8 @@ mg_line_has_passed(mg_node *node, int i, int64_t sent_us)
 
 /*
  * Returns true if the leader's ORDER for this message is overdue.  The leader echoes a mark at
- * once, but may order a message a little later, as release 1.6 often does.  The first echo after
- * the message can therefore overtake its ORDER, so this waits for the echo of one more mark.
+ * once, but may gather messages for MG_GATHER_US before it orders them.  The first echo after the
+ * message can therefore overtake its ORDER, so this waits for the echo of one more mark.
  */
 static bool
 order_is_overdue(mg_node *node, int leader, mg_pending *p)

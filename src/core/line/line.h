@@ -20,6 +20,12 @@
 /* The queueing delay that the window aims at. */
 #define MG_LINE_QUEUE_US	INT64_C(100000)
 
+/*
+ * From this round-trip time on, a link is "slow".  Waiting for it then costs more than the
+ * processor time of additional frames and flushes (decision 0128).
+ */
+#define MG_LINE_SLOW_US		500
+
 /* Shorter frames are not compressed. */
 #define MG_COMPRESS_BYTES_MIN	4096
 
@@ -41,6 +47,13 @@ typedef struct mg_line
 } mg_line;
 
 struct mg_pending;
+
+/* A link that has not been measured is not slow. */
+static inline bool
+mg_line_is_slow(const mg_line *line)
+{
+	return line->least_us >= MG_LINE_SLOW_US;
+}
 
 /* In all functions, `i` is the slot of a peer. */
 extern void mg_line_receive(mg_node *node, int i, mg_reader *r);

@@ -78,6 +78,7 @@ note_flush_request(mg_node *node, mg_seqno seqno)
 {
 	mg_partners *s = &node->partners;
 
+	s->flushing = seqno;
 	s->flush_due_us = 0;
 	if (s->timed != 0 && s->timed < seqno)
 		return;

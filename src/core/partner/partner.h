@@ -69,7 +69,8 @@ typedef struct mg_partners
 	int64_t		contended_until;	/* locks are released promptly until then */
 
 	/* the log */
-	int64_t		flush_due_us;	/* a delayed flush is requested by then; 0: there is none */
+	mg_seqno	flushing;		/* a flush has been requested up to here */
+	int64_t		flush_due_us;	/* the rest follows by then; 0: there is none */
 	mg_seqno	timed;			/* the flush of this entry is being measured ... */
 	int64_t		timed_us;		/* ... since then */
 	int64_t		reported_us;	/* when the leader last got the mean */

@@ -87,21 +87,25 @@ void
 mgrepl_submit_push(uint32 slot)
 {
 	MgShared   *s = mgrepl_shared;
+	bool		gathers;
 
 	SpinLockAcquire(&s->submit_mutex);
 	MG_ASSERT(s->submit_tail - s->submit_head < s->submit_cap);
 	mgrepl_submit_ring()[s->submit_tail++ & (s->submit_cap - 1)] = slot;
+	gathers = s->submit_gathers;
 	SpinLockRelease(&s->submit_mutex);
-	mgrepl_wake(*(volatile int *) &s->provider_procno);
+	if (!gathers)
+		mgrepl_wake(*(volatile int *) &s->provider_procno);
 }
 
 bool
-mgrepl_submit_any(void)
+mgrepl_submit_gather(bool gathers)
 {
 	MgShared   *s = mgrepl_shared;
 	bool		any;
 
 	SpinLockAcquire(&s->submit_mutex);
+	s->submit_gathers = gathers;
 	any = s->submit_head != s->submit_tail;
 	SpinLockRelease(&s->submit_mutex);
 	return any;

@@ -507,6 +507,7 @@ typedef struct MgShared
 	slock_t		submit_mutex;
 	uint32		submit_head;	/* [submit_mutex] */
 	uint32		submit_tail;	/* [submit_mutex] */
+	bool		submit_gathers; /* the provider comes for them by itself, and is not to be woken [submit_mutex] */
 	uint32		submit_cap;		/* slots, a power of two [fixed at start] */
 	uint32		n_slots;		/* [fixed at start] */
 
@@ -565,11 +566,12 @@ extern void mgrepl_wake(int procno);		/* sets that process's latch; -1 is ignore
 
 /*
  * The queue of submitted slots.  A slot is in it at most once, so there is always room.
- * A push wakes the provider.
+ * A push wakes the provider, unless that has said that it lets submissions gather; it is told
+ * whether some wait.
  */
 extern uint32 *mgrepl_submit_ring(void);
 extern void mgrepl_submit_push(uint32 slot);
-extern bool mgrepl_submit_any(void);
+extern bool mgrepl_submit_gather(bool gathers);
 extern bool mgrepl_submit_pop(uint32 *slot_no);	/* false: it is empty */
 
 extern void mgrepl_spool_path(char *to, size_t cap, uint32 slot);	/* relative to the data directory */

@@ -203,6 +203,36 @@ a_node_that_starts_again_is_the_member_that_it_was(void **state)
 }
 
 static void
+submissions_gather_while_a_batch_is_on_its_way_and_not_for_long(void **state)
+{
+	static member m;
+	mg_replica *r = &m.replica;
+
+	(void) state;
+	open_member(&m);
+	bootstrap(&m);
+	WAIT_UNTIL(go_round(&m) && mg_state_is_synced(mg_node_get_state(r->node)));
+	assert_false(mg_replica_gathers(r));
+	submit_one(&m, 0);
+	assert_false(mg_replica_gathers(r));	/* a single one holds nothing back */
+	submit_one(&m, 1);
+	assert_true(mg_replica_gathers(r));
+
+	/* No round ends meanwhile: the batch stays on its way. */
+	mg_replica_begin(r, r->now_us + MG_GATHER_US - 1);
+	assert_true(mg_replica_gathers(r));
+	mg_replica_begin(r, r->now_us + 1);
+	assert_false(mg_replica_gathers(r));
+
+	/* The clock of these rounds stands still: only the verdicts end the wait. */
+	submit_one(&m, 2);
+	assert_true(mg_replica_gathers(r));
+	WAIT_UNTIL(mg_replica_round(r, r->now_us) && !mg_replica_gathers(r));
+	assert_true(mg_node_undelivered(r->node) <= 1);
+	close_member(&m);
+}
+
+static void
 nothing_follows_a_state_that_could_not_be_saved(void **state)
 {
 	static member m;
@@ -479,6 +509,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_node_that_starts_again_is_the_member_that_it_was),
+		cmocka_unit_test(submissions_gather_while_a_batch_is_on_its_way_and_not_for_long),
 		cmocka_unit_test(nothing_follows_a_state_that_could_not_be_saved),
 		cmocka_unit_test(an_entry_that_cannot_be_read_is_not_waited_for),
 		cmocka_unit_test(two_that_start_again_come_into_step_with_their_leader),
