@@ -120,7 +120,10 @@ begin(int n)
 	t.w = world_new(n, test_random());
 	t.w->batch_us = BATCH_US;
 	for (int i = 0; i < n; i++)
+	{
 		node_start(t.w, i, 0, true);
+		t.w->h[i].ws_flags = MG_WS_UPGRADED;	/* as in every cluster without release 1.6 */
+	}
 	bootstrap(t.w, 0);
 	for (int i = 1; i < n; i++)
 		join_and_wait(t.w, i, KEYS, 0);
