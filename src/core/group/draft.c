@@ -425,6 +425,9 @@ mg_on_draft(mg_node *node, int i, mg_reader *r)
 	uint64_t	before;
 	bool		gap;
 
+	/* A joiner at the address of an evicted member can answer a question about that member's draft. */
+	if (!r->bad && total == 0 && n == 0 && number >> MG_LIFE_SHIFT != from->life)
+		return;
 	if (r->bad || total > MG_WRITESET_BYTES_MAX || offset > total || n > total - offset || lane >= MG_LANES ||
 		((flags ^ lane << MG_LANE_SHIFT) & ~MG_ENTRY_FLAGS_ALL) != 0 ||
 		from->kind != MG_PEER_MEMBER || from->role != MG_ROLE_DATA || number >> MG_LIFE_SHIFT != from->life)
