@@ -30,6 +30,7 @@
 #include "utils/typcache.h"
 
 #include "pg/groups/map.h"
+#include "pg/groups/remote.h"
 #include "pg/node/error.h"
 #include "pg/nontable/analyze.h"
 
@@ -65,6 +66,7 @@ mgrepl_map_define(void)
 							 "Allows pg_dump to omit what only the node groups store.", NULL,
 							 &mgrepl_map_allow_partial_dump, false, PGC_USERSET, 0,
 							 NULL, NULL, NULL);
+	mgrepl_remote_define();
 	CacheRegisterSyscacheCallback(FOREIGNSERVEROID, on_server_change, 0);
 }
 

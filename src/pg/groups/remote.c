@@ -1,8 +1,7 @@
 /*
  * pg/groups/remote.c - see remote.h.
  *
- * Members are tried one by one, because libpq has no timeout for a connection that can be
- * interrupted.  All sessions start with the first member, where they share row locks and caches.
+ * This file waits for a member.  connect.c chooses one.
  *
  * TCP keepalives do not detect a frozen server, whose kernel still answers.  So a member that stays
  * silent must show that it reacts to a new connection.  A dead host passes that test if its route
@@ -12,48 +11,27 @@
 
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
-#include "commands/defrem.h"
-#include "foreign/foreign.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
-#include "storage/fd.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "utils/acl.h"
-#include "utils/builtins.h"
+#include "utils/guc.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
 #include "utils/resowner.h"
 #include "utils/rls.h"
 
-#include "host/os/user_files.h"
-#include "pg/groups/history.h"
 #include "pg/groups/remote.h"
-#include "pg/groups/settings.h"
-#include "pg/node/error.h"
 #include "pg/node/final_error.h"
-#include "pg/node/shmem.h"
 #include "pg/util/clock.h"
 #include "pg/util/waits.h"
 
-#define CONNECT_MS		3000	/* if there is another member to try */
-#define ANSWER_MS		8000
 #define SILENCE_MS		4000
 #define INTERRUPTED_MS	2000
-#define PAUSE_MS		100
-#define OPTIONS_MAX		80
-#define HOST_MAX		256
+#define CLEANUP_MS		100
 
-/* The first five are those that postgres_fdw would set.  A session overrides some. */
-#define SETTINGS \
-	"-c search_path=pg_catalog -c timezone=GMT -c datestyle=ISO -c intervalstyle=postgres " \
-	"-c extra_float_digits=3 -c standard_conforming_strings=on -c client_min_messages=warning " \
-	"-c lock_timeout=0 -c client_connection_check_interval=1s " \
-	"-c tcp_keepalives_idle=10 -c tcp_keepalives_interval=2 " \
-	"-c default_transaction_isolation=read\\ committed " \
-	"-c mgrepl.mode=transparent -c mgrepl.durability=majority -c mgrepl.dirty_reads=off"
-
-static List *remotes = NIL;
+static int	group_timeout_ms = 0;
+static int64 limit_ms = PG_INT64_MAX;
 
 static int64
 now_ms(void)
@@ -61,150 +39,33 @@ now_ms(void)
 	return mgrepl_now_us() / 1000;
 }
 
-char *
-mgrepl_remote_own_name(void)
+void
+mgrepl_remote_define(void)
 {
-	static NameData name;
-
-	LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
-	for (uint32 i = 0; i < mgrepl_shared->n_members; i++)
-		if (mgrepl_shared->members[i].self)
-			namestrcpy(&name, mgrepl_shared->members[i].name);
-	LWLockRelease(mgrepl_shared->status_lock);
-	return NameStr(name);
-}
-
-MgRemote *
-mgrepl_remote(Oid server, int use)
-{
-	MemoryContext caller;
-	MgRemote   *remote;
-	ListCell   *cell;
-
-	foreach(cell, remotes)
-	{
-		remote = lfirst(cell);
-		if (remote->server == server && remote->use == use)
-			return remote;
-	}
-	mgrepl_require_database();
-	(void) mgrepl_group_settings_options();
-	ReserveExternalFD();
-	caller = MemoryContextSwitchTo(TopMemoryContext);
-	remote = palloc(sizeof(MgRemote));
-	*remote = (MgRemote) {.server = server, .use = use, .n_members = 1};
-	remote->memory = AllocSetContextCreate(TopMemoryContext, "mgrepl group", ALLOCSET_SMALL_SIZES);
-	remotes = lappend(remotes, remote);
-	MemoryContextSwitchTo(caller);
-	return remote;
-}
-
-static bool
-is_list(const char *keyword)
-{
-	return strcmp(keyword, "host") == 0 || strcmp(keyword, "hostaddr") == 0 ||
-		strcmp(keyword, "port") == 0;
+	DefineCustomIntVariable("mgrepl.group_timeout", "Limits each wait for a node group.",
+							"0 selects the ordinary timeouts.", &group_timeout_ms, 0, 0, INT_MAX,
+							PGC_SUSET,
+							GUC_UNIT_MS | GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE |
+							GUC_DISALLOW_IN_FILE, NULL, NULL, NULL);
 }
 
 void
-mgrepl_remote_configure(MgRemote *remote)
+mgrepl_remote_limit_waits(int timeout_ms)
 {
-	ForeignServer *server = GetForeignServer(remote->server);
-	List	   *options = list_concat(server->options,
-									  GetUserMapping(InvalidOid, remote->server)->options);
-	MemoryContext caller;
-	ListCell   *cell;
-
-	mgrepl_history_check(server);
-	namestrcpy(&remote->group, server->servername);
-	if (equal(options, remote->options))
-		return;
-	mgrepl_remote_close(remote, "The group was altered.");
-	remote->options = NIL;
-	MemoryContextReset(remote->memory);
-	caller = MemoryContextSwitchTo(remote->memory);
-	remote->options = copyObject(options);
-	MemoryContextSwitchTo(caller);
-	remote->member = Max(remote->use, 0);
-	remote->n_members = 1;
-	foreach(cell, options)
-	{
-		DefElem    *option = lfirst(cell);
-		int			n = 1;
-
-		for (const char *c = defGetString(option); *c != '\0'; c++)
-			n += *c == ',';
-		if (is_list(option->defname))
-			remote->n_members = Max(remote->n_members, n);
-	}
+	limit_ms = timeout_ms > 0 ? now_ms() + timeout_ms : PG_INT64_MAX;
 }
 
-static bool
-is_libpq_option(const char *keyword)
+int64
+mgrepl_remote_deadline(int timeout_ms)
 {
-	static PQconninfoOption *known = NULL;
+	int64		now = now_ms();
 
-	if (known == NULL)
-		known = PQconninfoParse("", NULL);
-	for (const PQconninfoOption *option = known; option && option->keyword; option++)
-		if (strcmp(option->keyword, keyword) == 0)
-			return true;
-	return known == NULL;
-}
+	/* A rollback after the limit must not cost the connections to healthy groups. */
+	int64		deadline_ms = InterruptHoldoffCount > 0 ? Max(limit_ms, now + CLEANUP_MS) : limit_ms;
 
-static PGconn *
-start_connection(const MgRemote *remote)
-{
-	const char *keywords[OPTIONS_MAX] = {"keepalives_idle", "keepalives_interval",
-		"tcp_user_timeout"};
-	const char *values[OPTIONS_MAX] = {"10", "2", "20000"};
-	char		items[OPTIONS_MAX][HOST_MAX];
-	char		settings[4096] = SETTINGS;
-	char		name[2 * NAMEDATALEN] = "mgrepl_groups";	/* a drain spares this prefix */
-	int			n = 3;
-	ListCell   *cell;
-
-	foreach(cell, remote->options)
-	{
-		DefElem    *option = lfirst(cell);
-		const char *value = strVal(option->arg);
-
-		if (!is_libpq_option(option->defname) || n >= OPTIONS_MAX - 5)
-			continue;
-		if (strcmp(option->defname, "options") == 0)
-			snprintf(settings, sizeof(settings), "%.1024s %s", value, SETTINGS);
-		if (is_list(option->defname))
-		{
-			for (int i = 0; i < remote->member && strchr(value, ',') != NULL; i++)
-				value = strchr(value, ',') + 1;
-			snprintf(items[n], HOST_MAX, "%.*s", (int) strcspn(value, ","), value);
-			value = items[n];
-		}
-		keywords[n] = option->defname;
-		values[n++] = value;
-	}
-	if (remote->use == MG_REMOTE_SESSION)
-	{
-		char		cluster[9] = "";
-
-		/* Several query clusters can share a group, and have nodes of the same name. */
-		LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
-		(void) hex_encode((const char *) &mgrepl_shared->uuid, 4, cluster);
-		LWLockRelease(mgrepl_shared->status_lock);
-		snprintf(name, sizeof(name), MG_REMOTE_PREFIX "%s %d %s", cluster, MyProcPid,
-				 mgrepl_remote_own_name());
-		strlcat(settings, mgrepl_group_settings_options(), sizeof(settings));
-	}
-	keywords[n] = "application_name";
-	values[n++] = name;
-	keywords[n] = "options";
-	values[n++] = settings;
-	keywords[n] = "client_encoding";
-	values[n++] = GetDatabaseEncodingName();
-	keywords[n] = "target_session_attrs";
-	values[n] = "read-write";
-	mg_user_files_choose();
-	return PQconnectStartParams(keywords, values, false);
+	if (group_timeout_ms > 0)
+		deadline_ms = Min(deadline_ms, now + group_timeout_ms);
+	return timeout_ms > 0 ? Min(deadline_ms, now + timeout_ms) : deadline_ms;
 }
 
 /*
@@ -273,14 +134,14 @@ end_attempt(MgRemote *remote)
 	remote->attempt = NULL;
 }
 
-/* Returns false if the member has neither accepted nor refused remote->attempt in time. */
-static bool
-attempt(MgRemote *remote, int64 deadline_ms)
+bool
+mgrepl_remote_attempt(MgRemote *remote, int64 deadline_ms)
 {
 	PostgresPollingStatusType status = PGRES_POLLING_WRITING;
 
 	end_attempt(remote);
-	remote->attempt = start_connection(remote);
+	remote->attempt = mgrepl_login_start(remote->options, remote->member,
+										 remote->session_settings);
 	while (status != PGRES_POLLING_OK && PQstatus(remote->attempt) != CONNECTION_BAD)
 	{
 		int			event = status == PGRES_POLLING_READING ?
@@ -296,7 +157,7 @@ attempt(MgRemote *remote, int64 deadline_ms)
 static bool
 member_reacts(MgRemote *remote, int64 deadline_ms)
 {
-	bool		reacts = attempt(remote, Min(deadline_ms, now_ms() + ANSWER_MS));
+	bool		reacts = mgrepl_remote_attempt(remote, Min(deadline_ms, now_ms() + MG_ANSWER_MS));
 
 	end_attempt(remote);
 	return reacts;
@@ -333,67 +194,14 @@ mgrepl_remote_is_alive(MgRemote *remote)
 	return remote->conn != NULL;
 }
 
-static void
-relay_warning(void *arg, const PGresult *notice)
-{
-	const char *severity = PQresultErrorField(notice, PG_DIAG_SEVERITY_NONLOCALIZED);
-
-	HOLD_INTERRUPTS();
-	if (severity != NULL && strcmp(severity, "WARNING") == 0 &&
-		!mgrepl_remote_failed_with(notice, "57P01") && !mgrepl_remote_failed_with(notice, "57P02"))
-		ereport(WARNING,
-				(errmsg("node group \"%s\": %s", NameStr(((MgRemote *) arg)->group),
-						PQresultErrorField(notice, PG_DIAG_MESSAGE_PRIMARY))));
-	RESUME_INTERRUPTS();
-}
-
-bool
-mgrepl_remote_connect(MgRemote *remote, int patience_ms)
-{
-	int			n = remote->use < 0 ? remote->n_members : 1;
-	int64		until_ms = now_ms() + (n > 1 ? patience_ms : 0);
-
-	if (PQtransactionStatus(remote->conn) == PQTRANS_IDLE && mgrepl_remote_is_alive(remote))
-		return true;
-	mgrepl_remote_close(remote, "");
-	for (int i = 0; i < n || (now_ms() < until_ms && !InterruptPending); i++)
-	{
-		if (i >= n)
-			mgrepl_sleep(PAUSE_MS, MG_WAIT_ANSWER);
-		if (!attempt(remote, now_ms() + (remote->n_members > 1 ? CONNECT_MS : ANSWER_MS)))
-			leave_member(remote, "The member does not answer.");
-		else if (PQsetnonblocking(remote->attempt, true) != 0)
-			leave_member(remote, PQerrorMessage(remote->attempt));
-		else
-		{
-			remote->conn = remote->attempt;
-			remote->attempt = NULL;
-			(void) PQsetNoticeReceiver(remote->conn, relay_warning, remote);
-			return true;
-		}
-	}
-	return false;
-}
-
 /*
  * Makes an error final if it occurs in a user's transaction.  mgrepl's own functions have separate
  * connections, and catch such errors in order to go on with the other groups.
  */
-static int
-errfinal_in_session(const MgRemote *remote)
+int
+mgrepl_remote_errfinal(const MgRemote *remote)
 {
 	return remote->use == MG_REMOTE_SESSION ? mgrepl_errfinal() : 0;
-}
-
-void
-mgrepl_remote_require(MgRemote *remote, int patience_ms)
-{
-	if (!mgrepl_remote_connect(remote, patience_ms))
-		ereport(ERROR,
-				(errcode(ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION),
-				 errmsg("could not connect to node group \"%s\"", NameStr(remote->group)),
-				 errdetail_internal("%s", remote->failure),
-				 errfinal_in_session(remote)));
 }
 
 void
@@ -437,7 +245,7 @@ is_crash(const PGresult *error)
 PGresult *
 mgrepl_remote_wait(MgRemote *remote, int timeout_ms)
 {
-	int64		deadline_ms = timeout_ms > 0 ? now_ms() + timeout_ms : PG_INT64_MAX;
+	int64		deadline_ms = mgrepl_remote_deadline(timeout_ms);
 	bool		reacts = true;
 
 	while (remote->conn != NULL)
@@ -484,7 +292,7 @@ mgrepl_remote_cancel(MgRemote *remote)
 		return;
 
 	/* PQcancel() would wait for a frozen server without a limit. */
-	if (!member_reacts(remote, now_ms() + CONNECT_MS))
+	if (!member_reacts(remote, mgrepl_remote_deadline(MG_CONNECT_MS)))
 	{
 		leave_member(remote, "The member does not answer.");
 		return;
@@ -492,7 +300,7 @@ mgrepl_remote_cancel(MgRemote *remote)
 	cancel = PQgetCancel(remote->conn);
 	(void) PQcancel(cancel, error, sizeof(error));
 	PQfreeCancel(cancel);
-	(void) mgrepl_remote_wait(remote, ANSWER_MS);
+	(void) mgrepl_remote_wait(remote, MG_ANSWER_MS);
 }
 
 /* The detail of a constraint violation shows what the group's role may read. */
@@ -541,7 +349,7 @@ mgrepl_remote_check(MgRemote *remote)
 				(errcode(ERRCODE_CONNECTION_FAILURE),
 				 errmsg("lost the connection to node group \"%s\"", NameStr(remote->group)),
 				 errdetail_internal("%s", remote->failure),
-				 errfinal_in_session(remote)));
+				 mgrepl_remote_errfinal(remote)));
 	if (PQresultStatus(remote->result) == PGRES_FATAL_ERROR)
 	{
 		bool		with_detail = may_see_detail(remote->result);
@@ -553,6 +361,6 @@ mgrepl_remote_check(MgRemote *remote)
 		ereport(ERROR,
 				(copy_error_fields(remote->result, with_detail),
 				 errcontext("node group \"%s\"", NameStr(remote->group)),
-				 is_conflict ? errfinal_in_session(remote) : 0));
+				 is_conflict ? mgrepl_remote_errfinal(remote) : 0));
 	}
 }

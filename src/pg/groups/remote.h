@@ -12,18 +12,18 @@
 #include "libpq-fe.h"
 #include "nodes/pg_list.h"
 
+#include "pg/groups/members/login.h"
+
 /* Uses of a connection.  A value from 0 up is like MG_REMOTE_APART, for only that member. */
 #define MG_REMOTE_SESSION	(-2)
 #define MG_REMOTE_APART		(-1)
-
-/* The start of the application_name of a session's connections */
-#define MG_REMOTE_PREFIX	"ng_"
 
 typedef struct MgRemote
 {
 	Oid			server;
 	int			use;
 	NameData	group;
+	const char *session_settings;	/* for the login; NULL unless MG_REMOTE_SESSION */
 	MemoryContext memory;		/* of the options */
 	List	   *options;		/* of the server and its user mapping */
 	int			n_members;
@@ -39,8 +39,16 @@ typedef struct MgRemote
 extern MgRemote *mgrepl_remote(Oid server, int use);
 extern void mgrepl_remote_configure(MgRemote *remote);
 
-/* This node's name in mgrepl.members */
-extern char *mgrepl_remote_own_name(void);
+/*
+ * Ends all waits for groups timeout_ms from now, as if the member were lost; 0 removes the limit.
+ * The caller must remove it before its commit, and after an error too.  A wait with interrupts
+ * held, such as that of a rollback, still gets 100 ms.
+ *
+ * SQL functions set the hidden mgrepl.group_timeout instead.  It limits each single wait: for a
+ * connection to a group, or for the result of a command.
+ */
+extern void mgrepl_remote_limit_waits(int timeout_ms);
+extern void mgrepl_remote_define(void);
 
 /* Returns false if the connection is known to be lost.  Does not wait. */
 extern bool mgrepl_remote_is_alive(MgRemote *remote);
@@ -65,5 +73,14 @@ extern bool mgrepl_remote_failed_with(const PGresult *result, const char *sqlsta
 /* These raise the error of the last wait, if it has one, and that of a failed connection. */
 extern void mgrepl_remote_check(MgRemote *remote);
 extern void mgrepl_remote_require(MgRemote *remote, int patience_ms);
+
+/* For connect.c.  Deadlines are in milliseconds of the monotonic clock. */
+
+/* The end of a wait that starts now and has this timeout (0: none), within the caller's limits */
+extern int64 mgrepl_remote_deadline(int timeout_ms);
+
+/* Returns false if the member has neither accepted nor refused remote->attempt in time. */
+extern bool mgrepl_remote_attempt(MgRemote *remote, int64 deadline_ms);
+extern int	mgrepl_remote_errfinal(const MgRemote *remote);
 
 #endif							/* MGREPL_GROUPS_REMOTE_H */
