@@ -120,6 +120,7 @@ _PG_init(void)
 	mgrepl_hba_define();
 	mgrepl_map_define();
 	mgrepl_barrier_install();
+	mgrepl_checkpoint_define();
 	mgrepl_guc_define(mgrepl_guc_override);
 	mgrepl_config_inherit_at_start();
 	mgrepl_position_make_room();

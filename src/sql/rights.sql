@@ -23,6 +23,8 @@ BEGIN
                   'move_query', 'move_rows_sql', 'move_scope', 'query_as',
                   'revoke_defaults', 'shard_table', 'table_extras', 'table_parts', 'unshard_table',
                   'group_query', 'group_query_apart', 'group_prepared', 'group_resolve', 'groups_resolve', 'groups_end_orphans', 'in_doubt_list', 'token_prune',
+                  'checkpoint_list', 'checkpoint_next', 'checkpoint_record', 'checkpoints_setup', 'checkpoints_upgrade',
+                  'group_attachments', 'group_loss', 'group_record_attachment', 'group_restore_mismatch',
                   'attach_group', 'break_group_deadlocks', 'group_waits', 'lock_blockers', 'lock_list', 'verify', 'verify_finding_list', 'verify_total_rows',
                   'activity_list', 'admission_cluster', 'admission_list', 'adopt_position', 'bootstrap', 'capture_row', 'desync', 'expel',
                   'enable_commit_tokens', 'forget_local_changes', 'check_configuration', 'check_donors', 'forget_member',

@@ -23,6 +23,15 @@
 #include "core/buf.h"
 #include "core/writeset.h"
 
+/* The names of global checkpoints begin so.  They are frequent, so they are not logged. */
+#define MG_CHECKPOINT_PREFIX	"mgrepl_gcp_"
+
+/* Sets a mark, without mgrepl_before_mark.  Returns the seqno at which a recovery to it ends. */
+extern mg_seqno mgrepl_mark_set(const char *name);
+
+/* Declares that this seqno only serves a global checkpoint, so that it calls for no further one. */
+extern void mgrepl_mark_note_checkpoint(mg_seqno seqno);
+
 /* If set, mgrepl.mark() calls this before it sets the mark.  An error prevents the mark. */
 extern void (*mgrepl_before_mark) (const char *name);
 

@@ -620,6 +620,23 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.remedy = "Correct archive_command or the archive. The server log of that node shows the "
 			"cause.",
 	},
+	[MG_COND_GROUP_WENT_BACK] = {
+		.code = "group_went_back",
+		.scope = MG_SCOPE_OF_DATABASE,
+		.finding = "it refuses a node group that may have lost commits",
+		.consequence = "statements that need the group fail",
+		.clears = "when the group is attached again, or its original members answer",
+		.remedy = "Call mgrepl.attach_group() with the group's name in that database. It describes "
+			"the loss, and changes nothing without force => true.",
+	},
+	[MG_COND_CHECKPOINT_OLD] = {
+		.code = "checkpoint_old",
+		.scope = MG_SCOPE_OF_DATABASE,
+		.finding = "it cannot take a global checkpoint of the node groups",
+		.consequence = "a restore of all clusters would drop the commits since the last one",
+		.clears = "at the next global checkpoint",
+		.remedy = "Make all groups available, and end long transactions that have a commit token.",
+	},
 	[MG_COND_COPIES_DIFFER] = {
 		.code = "copies_differ",
 		.scope = MG_SCOPE_OF_CLUSTER,

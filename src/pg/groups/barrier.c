@@ -36,15 +36,21 @@
 #include "pg/groups/snapshot.h"
 #include "pg/lock/table_locks.h"
 #include "pg/node/final_error.h"
+#include "pg/shortcut/unlocked.h"
 #include "pg/submit/read_index.h"
+#include "pg/submit/retry_effects.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/submit/wait.h"
+#include "pg/util/clock.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/ready.h"
 
 /* The longest wait for the lock, and for the resolver */
 #define BARRIER_WAIT_MS		10000
 #define RESOLVER_POLL_MS	250
+
+/* The longest time for which mgrepl.mark() stops commits while it waits for the groups */
+#define MARK_WAIT_MS		40000
 
 /* Commits stay stopped this long for a COMMIT PREPARED, or new ones could starve the reader. */
 #define SECOND_PHASE_MS		250
@@ -70,16 +76,16 @@ static Snapshots *snapshots = NULL;
 static bool consistent_reads = true;
 static PGresult *prepared_tokens = NULL;
 
-/* The lock lasts until the end of the (sub)transaction. */
+/* Takes two locks, each within wait_ms.  They last until the end of the (sub)transaction. */
 static void
-stop_decisions(void)
+stop_decisions(int wait_ms)
 {
 	Oid			tokens = get_relname_relid("committed", get_namespace_oid("mgrepl_tokens", false));
 
 	MG_RUN_WITH_SETTINGS(0);
 	{
-		if (LockTimeout == 0 || LockTimeout > BARRIER_WAIT_MS)
-			mgrepl_run_set("lock_timeout", CppAsString2(BARRIER_WAIT_MS));
+		if (LockTimeout == 0 || LockTimeout > wait_ms)
+			mgrepl_run_set("lock_timeout", psprintf("%d", wait_ms));
 		(void) mgrepl_table_lock(tokens, ShareLock, true);
 		LockRelationOid(tokens, ShareLock);
 	}
@@ -142,7 +148,7 @@ take_snapshots(const char *unused)
 {
 	ListCell   *cell;
 
-	stop_decisions();
+	stop_decisions(BARRIER_WAIT_MS);
 	foreach(cell, snapshots->groups)
 	{
 		Part	   *group = lfirst(cell);
@@ -298,11 +304,73 @@ require_recorded_history(const char *group)
 				 errhint("Call mgrepl.attach_group() to accept it.")));
 }
 
-/* A transaction that is prepared at a group's mark is resolved after the restore. */
-static void
-mark_groups(const char *name)
+static int
+ms_until(int64 deadline_us)
 {
-	const char *sql = psprintf("SELECT mgrepl.mark(%s)", quote_literal_cstr(name));
+	return (int) Max((deadline_us - mgrepl_now_us()) / 1000, 1);
+}
+
+static bool
+are_all_groups(const List *groups)
+{
+	List	   *current = mgrepl_map_groups();
+
+	for (int i = 0; i < Min(list_length(current), list_length(groups)); i++)
+		if (strcmp(list_nth(current, i), list_nth(groups, i)) != 0)
+			return false;
+	return list_length(current) == list_length(groups);
+}
+
+/* A transaction that is prepared at a group's mark is resolved after the restore. */
+List *
+mgrepl_barrier_mark_groups(const char *name, const List *groups, int lock_ms, int total_ms)
+{
+	const char *sql = psprintf("SELECT split_part(mgrepl.mark(%s), ':', 2)",
+							   quote_literal_cstr(name));
+	List	   *remotes = NIL;
+	List	   *seqnos = NIL;
+	ListCell   *cell;
+	int64		deadline_us;
+
+	/* Connect first, so that no commit waits for a group that is down. */
+	mgrepl_unlocked_stop();
+	mgrepl_retry_outlives();
+	foreach(cell, groups)
+	{
+		MgRemote   *remote = mgrepl_remote(get_foreign_server_oid(lfirst(cell), false),
+										   MG_REMOTE_APART);
+
+		mgrepl_remote_configure(remote);
+		mgrepl_remote_require(remote, 0);
+		remotes = lappend(remotes, remote);
+	}
+	deadline_us = mgrepl_deadline(total_ms);
+	stop_decisions(lock_ms);
+
+	/* A group that is added from here on gets no shard before the barrier ends. */
+	if (!are_all_groups(groups))
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("a node group was added or dropped during the mark")));
+	foreach(cell, remotes)
+		mgrepl_remote_send(lfirst(cell), sql);
+	foreach(cell, remotes)
+		(void) mgrepl_remote_wait(lfirst(cell), ms_until(deadline_us));
+	foreach(cell, remotes)
+	{
+		MgRemote   *remote = lfirst(cell);
+
+		mgrepl_remote_check(remote);
+		seqnos = lappend(seqnos, pstrdup(PQgetvalue(remote->result, 0, 0)));
+	}
+	if (mgrepl_read_index_wait(false, ms_until(deadline_us)) != MG_READ_CURRENT)
+		mgrepl_raise_behind();
+	return seqnos;
+}
+
+static void
+before_mark(const char *name)
+{
 	ListCell   *cell;
 
 	foreach(cell, mgrepl_group_reports())
@@ -315,11 +383,7 @@ mark_groups(const char *name)
 		return;
 	foreach(cell, mgrepl_map_groups())
 		require_recorded_history(lfirst(cell));
-	stop_decisions();
-	foreach(cell, mgrepl_map_groups())
-		(void) mgrepl_group_query_apart(lfirst(cell), sql, false);
-	if (mgrepl_read_index_wait(false, MG_READ_UNTIL_STALLED) != MG_READ_CURRENT)
-		mgrepl_raise_behind();
+	(void) mgrepl_barrier_mark_groups(name, mgrepl_map_groups(), BARRIER_WAIT_MS, MARK_WAIT_MS);
 }
 
 void
@@ -329,5 +393,5 @@ mgrepl_barrier_install(void)
 							 "Gives REPEATABLE READ a common snapshot of all node groups.",
 							 "If off, a transaction can see a part of another one.",
 							 &consistent_reads, true, PGC_USERSET, 0, NULL, NULL, NULL);
-	mgrepl_before_mark = mark_groups;
+	mgrepl_before_mark = before_mark;
 }

@@ -9,6 +9,7 @@
 #include "postgres.h"
 
 #include "nodes/nodes.h"
+#include "nodes/pg_list.h"
 
 /* Defines the setting, and extends mgrepl.mark() to the groups. */
 extern void mgrepl_barrier_install(void);
@@ -23,5 +24,13 @@ extern void mgrepl_barrier_before_utility(const Node *statement);
 
 /* Call before a shard is read or written.  Raises that failure. */
 extern void mgrepl_barrier_check(Oid server);
+
+/*
+ * Stops the commits until the transaction ends, and sets a mark in all groups at once.  The caller
+ * passes mgrepl_map_groups(), and then sets the mark here.  Returns the groups' seqnos as strings.
+ * Raises an error if one of two locks takes lock_ms, or if commits have been stopped for total_ms.
+ */
+extern List *mgrepl_barrier_mark_groups(const char *name, const List *groups, int lock_ms,
+										int total_ms);
 
 #endif							/* MGREPL_GROUPS_BARRIER_H */

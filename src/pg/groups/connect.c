@@ -67,6 +67,8 @@ mgrepl_remote_configure(MgRemote *remote)
 	ListCell   *cell;
 
 	mgrepl_history_check(server);
+	if (!mgrepl_history_expect(server, &remote->attachment))
+		mgrepl_remote_close(remote, "The group's history has changed.");
 	namestrcpy(&remote->group, server->servername);
 	if (equal(options, remote->options))
 		return;
@@ -113,6 +115,23 @@ relay_warning(void *arg, const PGresult *notice)
 }
 
 bool
+mgrepl_remote_admit(MgRemote *remote)
+{
+	const char *question = mgrepl_history_question(&remote->attachment);
+	const char *refusal;
+
+	if (question == NULL)
+		return true;
+	mgrepl_remote_send(remote, question);
+	if (mgrepl_remote_wait(remote, MG_ANSWER_MS) == NULL)
+		return false;
+	refusal = mgrepl_history_refusal(&remote->attachment, remote->result);
+	if (refusal != NULL)
+		leave_member(remote, refusal);
+	return refusal == NULL;
+}
+
+bool
 mgrepl_remote_connect(MgRemote *remote, int patience_ms)
 {
 	int			n = remote->use < 0 ? remote->n_members : 1;
@@ -141,7 +160,8 @@ mgrepl_remote_connect(MgRemote *remote, int patience_ms)
 			remote->conn = remote->attempt;
 			remote->attempt = NULL;
 			(void) PQsetNoticeReceiver(remote->conn, relay_warning, remote);
-			return true;
+			if (mgrepl_remote_admit(remote))
+				return true;
 		}
 	}
 	return false;

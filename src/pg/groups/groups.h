@@ -6,9 +6,11 @@
 
 #include "pg/groups/analyze.h"
 #include "pg/groups/barrier.h"
+#include "pg/groups/checkpoint.h"
 #include "pg/groups/deadlock.h"
 #include "pg/groups/error_names.h"
 #include "pg/groups/guard.h"
+#include "pg/groups/history.h"
 #include "pg/groups/key_checks.h"
 #include "pg/groups/map.h"
 #include "pg/groups/query.h"

@@ -30,13 +30,6 @@
 #include "libpq-fe.h"
 #include "nodes/pg_list.h"
 
-/*
- * Asks a member for its history and its position.  In transparent mode, the member first catches
- * up.  One that cannot do so has still received the writesets that it has not applied.
- */
-#define MG_HISTORY_QUERY \
-	"SELECT mgrepl.history(), split_part(mgrepl.gtid(), ':', 2)"
-
 /* What a group must show */
 typedef struct MgAttachment
 {
@@ -56,9 +49,11 @@ extern void mgrepl_history_check(const ForeignServer *group);
 extern bool mgrepl_history_expect(const ForeignServer *group, MgAttachment *attachment);
 
 /*
- * Returns NULL if the row of MG_HISTORY_QUERY admits the member, or else a constant sentence that
- * says why not.  Records the result for the other processes.  Reads no catalog and raises no error.
+ * The first returns the query that checks a member, in a static buffer, or NULL if none is needed.
+ * The second returns NULL if the answer admits the member, or else a sentence that says why not.
+ * It records the result for the other processes.  Neither reads a catalog or raises an error.
  */
+extern const char *mgrepl_history_question(const MgAttachment *attachment);
 extern const char *mgrepl_history_refusal(const MgAttachment *attachment, const PGresult *answer);
 
 /* Worker: replaces the published attachments of this database. */

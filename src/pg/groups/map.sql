@@ -285,6 +285,7 @@ BEGIN
     CREATE TRIGGER refuse BEFORE INSERT OR UPDATE OR DELETE ON mgrepl_groups.moves
         EXECUTE FUNCTION mgrepl_tokens.refuse();
     ALTER TABLE mgrepl_groups.moves ENABLE ALWAYS TRIGGER refuse;
+    PERFORM mgrepl.checkpoints_setup();
 END $$;
 COMMENT ON FUNCTION mgrepl.groups_setup IS 'internal: prepares a database for its first node group';
 

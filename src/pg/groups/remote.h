@@ -12,6 +12,7 @@
 #include "libpq-fe.h"
 #include "nodes/pg_list.h"
 
+#include "pg/groups/history.h"
 #include "pg/groups/members/login.h"
 
 /* Uses of a connection.  A value from 0 up is like MG_REMOTE_APART, for only that member. */
@@ -24,6 +25,7 @@ typedef struct MgRemote
 	int			use;
 	NameData	group;
 	const char *session_settings;	/* for the login; NULL unless MG_REMOTE_SESSION */
+	MgAttachment attachment;	/* what a member must show */
 	MemoryContext memory;		/* of the options */
 	List	   *options;		/* of the server and its user mapping */
 	int			n_members;
@@ -56,6 +58,9 @@ extern bool mgrepl_remote_is_alive(MgRemote *remote);
 /* Keeps an idle connection, or tries each member, repeatedly for "patience_ms". */
 extern bool mgrepl_remote_connect(MgRemote *remote, int patience_ms);
 extern void mgrepl_remote_close(MgRemote *remote, const char *why);
+
+/* Checks the history of the connected member, and leaves it unless that is the group's. */
+extern bool mgrepl_remote_admit(MgRemote *remote);
 
 /*
  * The wait returns the last result, which is valid until the next call; set remote->result to NULL

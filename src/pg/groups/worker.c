@@ -28,6 +28,7 @@
 #include "pg/admin/group_report.h"
 #include "pg/commit/token.h"
 #include "pg/condition/gate.h"
+#include "pg/groups/checkpoint.h"
 #include "pg/groups/worker.h"
 #include "pg/node/database_map.h"
 #include "pg/node/shmem.h"
@@ -63,6 +64,7 @@ static Job	jobs[] = {
 	 "updated < now() - interval '20 s' ORDER BY random() LIMIT 1 FOR UPDATE SKIP LOCKED) m", 2000,
 	 true},
 	{SINCE_1_5("groups_upgrade"), 5000},
+	{SINCE_1_5("checkpoints_upgrade"), 5000, true},
 	{SINCE_1_5("group_ddl_drop_unfinished_indexes"), 10000},
 };
 
@@ -229,7 +231,10 @@ static void
 forget_if_terminated(int code, Datum arg)
 {
 	if (code != 0)
+	{
 		mgrepl_group_reports_forget();
+		mgrepl_checkpoint_forget();
+	}
 }
 
 static bool
@@ -239,7 +244,10 @@ may_stay(bool *has_groups)
 	*has_groups = OidIsValid(get_foreign_data_wrapper_oid(MG_GROUPS_FDW, true));
 	CommitTransactionCommand();
 	if (!*has_groups)
+	{
 		mgrepl_group_reports_forget();
+		mgrepl_checkpoint_forget();
+	}
 	return *has_groups && mgrepl_node_takes_work();
 }
 
@@ -262,6 +270,7 @@ mgrepl_groups_main(const MgWork *work)
 	before_shmem_exit(forget_if_terminated, (Datum) 0);
 	while (may_stay(&has_groups))
 	{
+		mgrepl_checkpoint_round();
 		for (size_t i = 0; i < lengthof(jobs); i++)
 			if (mgrepl_now_us() >= jobs[i].due_us &&
 				(!jobs[i].is_shared || mgrepl_node_may(MG_SERVE_WORK)))

@@ -86,6 +86,8 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(mgrepl_token_shmem_size());
 	RequestAddinShmemSpace(mgrepl_deadlock_shmem_size());
 	RequestAddinShmemSpace(mgrepl_groups_worker_shmem_size());
+	RequestAddinShmemSpace(mgrepl_history_shmem_size());
+	RequestAddinShmemSpace(mgrepl_checkpoint_shmem_size());
 	mgrepl_conflict_shmem_request();
 	RequestAddinShmemSpace(mgrepl_turn_shmem_size());
 	RequestAddinShmemSpace(mgrepl_survey_shmem_size());
@@ -251,6 +253,8 @@ mgrepl_shmem_startup(void)
 	mgrepl_token_shmem_init();
 	mgrepl_deadlock_shmem_init();
 	mgrepl_groups_worker_shmem_init();
+	mgrepl_history_shmem_init();
+	mgrepl_checkpoint_shmem_init();
 	mgrepl_conflict_shmem_init();
 	mgrepl_turn_shmem_init();
 	mgrepl_survey_shmem_init();

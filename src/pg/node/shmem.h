@@ -522,6 +522,10 @@ typedef struct MgShared
 	MgFacts		facts;
 	MgGivenUpList given_up;
 
+	/* All seqnos after the first, up to the second, serve global checkpoints [lock: status_lock] */
+	uint64		before_checkpoints;
+	uint64		last_of_checkpoints;
+
 	/* published by the provider [lock: status_lock] */
 	LWLock	   *status_lock;
 	mg_uuid		uuid;
