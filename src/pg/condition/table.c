@@ -635,7 +635,8 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.finding = "it cannot take a global checkpoint of the node groups",
 		.consequence = "a restore of all clusters would drop the commits since the last one",
 		.clears = "at the next global checkpoint",
-		.remedy = "Make all groups available, and end long transactions that have a commit token.",
+		.remedy = "Make all groups and query nodes available. The server log of that node has the "
+			"cause.",
 	},
 	[MG_COND_COPIES_DIFFER] = {
 		.code = "copies_differ",

@@ -354,7 +354,7 @@ schedule_next(Schedule *schedule, const Round *round, const ErrorData *error)
 	if (now_us - schedule->failing_since_us < OLD_AFTER * interval_us)
 		return;
 	why = error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE ?
-		"a transaction with a commit token or a query node did not yield in time" : error->message;
+		"the table of commit tokens stayed locked, or a query node did not answer" : error->message;
 	if (mgrepl_condition_raise(MG_COND_CHECKPOINT_OLD, (MgEvidence) {
 			.detail = psprintf("it has taken no global checkpoint for " INT64_FORMAT " s: %s",
 							   (int64) ((now_us - schedule->failing_since_us) / USECS_PER_SEC), why),

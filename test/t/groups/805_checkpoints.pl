@@ -1,0 +1,130 @@
+# Global checkpoints follow writes and stop when idle.  A group that went back is refused.
+
+use strict;
+use warnings;
+
+use File::Path qw(remove_tree);
+use MgGroups;
+use MgLocks qw(must);
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+MgLogs::expect(qr/may not match the other clusters/, qr/this node continues without/);
+
+my $rig = MgGroups->new(calm => 1, conf => 'mgrepl.global_checkpoint_interval = 100ms');
+my ($q, $group) = ($rig->query, $rig->group('b'));
+$q->sql(1, q{
+	CREATE TABLE account (id int PRIMARY KEY, balance int);
+	SELECT mgrepl.shard_table('account', 'id', shards => 2);
+	INSERT INTO account SELECT generate_series(1, 20), 0});
+my ($in_a, $in_b) = map { $_->sql(1, 'SELECT min(id) FROM account') } $rig->groups;
+
+sub add { my ($id) = @_; return "UPDATE account SET balance = balance + 1 WHERE id = $id"; }
+
+# Waits for a checkpoint that has all earlier commits, and returns its name.
+sub checkpoint_after
+{
+	my ($sql, $in) = @_;
+	$in //= $q;
+	my $before = $in->sql(1, "SELECT now(); $sql");
+	$in->wait_sql(1, "SELECT max(taken) > '$before' FROM mgrepl.global_checkpoints", 't');
+	return $in->sql(1, 'SELECT name FROM mgrepl.global_checkpoints LIMIT 1');
+}
+
+sub wait_condition
+{
+	my ($code, $count) = @_;
+	return $q->wait_sql(1, "SELECT count(*) FROM mgrepl.conditions WHERE condition = '$code'",
+		$count);
+}
+
+# ---- writes and idleness, with a second database in the same clusters ----
+$q->main->sql(1, q{SELECT mgrepl.add_group('a', '} . $rig->conninfo('a') . q{')});
+checkpoint_after('', $q->main) if !$q->main->sql(1, 'SELECT name FROM mgrepl.global_checkpoints');
+
+# The worker's rounds show in the groups, so several pass between two equal positions.
+sub wait_idle
+{
+	my $positions = sub { join ' ', map { $_->sql(1, 'SELECT mgrepl.gtid()') } $rig->clusters };
+	return MgCluster::wait_for('a time without checkpoints', sub {
+		my $before = $positions->();
+		my $later = $group->sql(1, q{SELECT now() + interval '1.5 s'});
+		$group->wait_sql(1, "SELECT max(query_start) > '$later' FROM pg_stat_activity
+			WHERE usename = 'shards'", 't');
+		return $before eq $positions->();
+	});
+}
+wait_idle();
+like(checkpoint_after(add($in_b)), qr/^mgrepl_gcp_\d+_\d+$/x,
+	'idle clusters write nothing, until a write in one group causes a checkpoint');
+unlike(join('', map { slurp_file($_->node(1)->logfile) } $rig->clusters),
+	qr/mgrepl_gcp.*seqno|restore\ point/x, 'checkpoints are not logged');
+$q->sql(1, q{INSERT INTO mgrepl_groups.checkpoints (number, expires) VALUES (1, now())});
+$q->wait_sql(1, 'SELECT count(*) FROM mgrepl_groups.checkpoints WHERE number = 1', 0);
+
+# ---- a long transaction with a commit token ----
+my $holder = $q->session(1);
+must($holder, 'BEGIN; SELECT mgrepl.commit_token()');
+ok(checkpoint_after(add($in_a)), 'an open transaction with a token delays no checkpoint');
+
+# This is the lock that such a transaction holds during its commit.
+must($holder, 'LOCK mgrepl_tokens.committed IN ROW EXCLUSIVE MODE');
+$q->sql(1, add($in_a));
+MgCluster::wait_for('checkpoint_old', sub {
+	$q->sql(1, "SET lock_timeout = '5s'; SELECT mgrepl.commit_token();
+		SELECT detail FROM mgrepl.conditions WHERE condition = 'checkpoint_old'") =~ /tokens/x;
+});
+pass('a stuck commit does, which is a condition, but other commits go on');
+must($holder, 'END');
+wait_condition('checkpoint_old', 0);
+
+# ---- a copy that has kept its branch ----
+my $node = $group->node(1);
+my $kept = checkpoint_after(add($in_b));
+$node->stop;
+system_or_bail('cp', '-a', $node->data_dir, $node->data_dir . '.old');
+$group->start_node(1);
+$group->wait_synced(1);
+MgCluster::wait_for('the restarted group', sub { $q->try(1, add($in_b))->{ok} });
+$q->sql(1, join ';', ('BEGIN', add($in_b), 'END') x 20);
+checkpoint_after(add($in_b));
+checkpoint_after(add($in_a));
+$node->stop;
+remove_tree($node->data_dir);
+rename $node->data_dir . '.old', $node->data_dir or BAIL_OUT("rename: $!");
+$group->start_node(1);
+$group->wait_synced(1);
+$q->refuses(1, $_, '08001', qr/may\ lack\ commits/x, "an older copy is refused: $_")
+  for add($in_b), q{SELECT mgrepl.group_resolve('b')};
+ok($q->try(1, add($in_a))->{ok}, '... while the other group works');
+wait_condition('group_went_back', 1);
+like($q->sql(1, q{SELECT detail FROM mgrepl.conditions WHERE condition = 'group_went_back'}),
+	qr/group\ "b"/x, '... and a condition names it');
+my $refusal = $q->try(1, q{SELECT mgrepl.attach_group('b')})->{err};
+my ($named) = $refusal =~ /older\ copy.*global\ checkpoint\ (\w+),.*half\ applied/x;
+ok($named && $named ge $kept, 'attach_group() describes the loss') or diag $refusal;
+like($q->try(1, q{SELECT mgrepl.attach_group('b', force => true)})->{err},
+	qr/WARNING.*older\ copy/sx, '... and accepts it with force');
+checkpoint_after(add($in_b));
+wait_condition('group_went_back', 0);
+
+# ---- a group of release 1.6 whose branch has changed, and a forced bootstrap ----
+my @words = split ' ', $q->sql(1, q{SELECT srvversion FROM pg_foreign_server WHERE srvname = 'b'});
+$q->sql(1, "SET mgrepl.forward_ddl = off; ALTER SERVER b VERSION '$words[0] "
+	  . ($words[1] =~ s/.$/7/xr) . "'; DROP TABLE mgrepl_groups.checkpoints; " . add($in_b));
+checkpoint_after(add($in_b));
+pass('an attachment of release 1.6 keeps working, and gets checkpoints');
+
+must($holder, add($in_b));
+$group->main->command(1, 'SELECT mgrepl.leave()');
+$group->main->command(1, 'SELECT mgrepl.bootstrap(force => true)');
+$group->wait_synced(1);
+wait_condition('group_went_back', 1);
+is($holder->run(add($in_b))->{sqlstate}, '08001', 'a new branch is refused in an open session');
+$q->refuses(1, q{SELECT mgrepl.attach_group('b')}, '55000',
+	qr/bootstrap\ was\ forced.*still\ has\ global/x, '... until the loss is accepted');
+$q->try(1, q{SELECT mgrepl.attach_group('b', force => true)});
+ok($holder->run(add($in_b))->{ok}, '... and then works');
+$holder->quit;
+
+done_testing();
