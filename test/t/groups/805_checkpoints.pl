@@ -3,7 +3,7 @@
 use strict;
 use warnings;
 
-use File::Path qw(remove_tree);
+use File::Find qw(find);
 use MgGroups;
 use MgLocks qw(must);
 use PostgreSQL::Test::Utils;
@@ -74,6 +74,7 @@ MgCluster::wait_for('checkpoint_old', sub {
 	$q->sql(1, "SET lock_timeout = '5s'; SELECT mgrepl.commit_token();
 		SELECT detail FROM mgrepl.conditions WHERE condition = 'checkpoint_old'") =~ /tokens/x;
 });
+wait_condition('checkpoint_old', 1);
 pass('a stuck commit does, which is a condition, but other commits go on');
 must($holder, 'END');
 wait_condition('checkpoint_old', 0);
@@ -90,8 +91,11 @@ $q->sql(1, join ';', ('BEGIN', add($in_b), 'END') x 20);
 checkpoint_after(add($in_b));
 checkpoint_after(add($in_a));
 $node->stop;
-remove_tree($node->data_dir);
-rename $node->data_dir . '.old', $node->data_dir or BAIL_OUT("rename: $!");
+
+# The node cannot notice files that are overwritten in place, as with a disk snapshot.
+my $data = $node->data_dir;
+find(sub { unlink if -f && !-e "$data.old" . substr($File::Find::name, length $data) }, $data);
+system_or_bail('cp', '-a', "$data.old/.", $data);
 $group->start_node(1);
 $group->wait_synced(1);
 $q->refuses(1, $_, '08001', qr/may\ lack\ commits/x, "an older copy is refused: $_")
