@@ -72,3 +72,37 @@ REVOKE ALL ON FUNCTION mgrepl.group_sizes, mgrepl.group_probe, mgrepl.group_repo
     mgrepl.group_report FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION mgrepl.group_sizes, mgrepl.group_report TO pg_monitor, mgrepl_admin;
 GRANT SELECT ON mgrepl.shard_sizes, mgrepl.stat_groups TO pg_monitor, mgrepl_admin;
+
+CREATE FUNCTION mgrepl.group_member_report() RETURNS json
+LANGUAGE C AS 'MODULE_PATHNAME', 'mgrepl_group_member_report';
+COMMENT ON FUNCTION mgrepl.group_member_report() IS
+'internal: the rows of mgrepl.stat_group_members';
+
+CREATE VIEW mgrepl.stat_group_members AS
+    SELECT * FROM pg_catalog.json_to_recordset(mgrepl.group_member_report()) AS r (database text,
+        group_name text, member text, host text, port integer, configured boolean, usable boolean,
+        state text, error text, age_seconds bigint, connections integer, max_connections integer,
+        reserved_connections integer);
+COMMENT ON VIEW mgrepl.stat_group_members IS
+'this node''s last check of the members of the groups of all databases';
+COMMENT ON COLUMN mgrepl.stat_group_members.database IS 'the database that uses the group';
+COMMENT ON COLUMN mgrepl.stat_group_members.group_name IS 'name of the group';
+COMMENT ON COLUMN mgrepl.stat_group_members.member IS 'node name of the member; null if unknown';
+COMMENT ON COLUMN mgrepl.stat_group_members.host IS 'its host';
+COMMENT ON COLUMN mgrepl.stat_group_members.port IS 'its port';
+COMMENT ON COLUMN mgrepl.stat_group_members.configured IS
+'true if the connection string has this address, false if it was learned from the group';
+COMMENT ON COLUMN mgrepl.stat_group_members.usable IS 'whether a new session could write there';
+COMMENT ON COLUMN mgrepl.stat_group_members.state IS
+'usable, full, not ready, login fails, unreachable, silent, foreign, absent, unlisted or unknown';
+COMMENT ON COLUMN mgrepl.stat_group_members.error IS 'why it is not usable';
+COMMENT ON COLUMN mgrepl.stat_group_members.age_seconds IS 'time since the check';
+COMMENT ON COLUMN mgrepl.stat_group_members.connections IS
+'its sessions, of all clients; null if it is not usable';
+COMMENT ON COLUMN mgrepl.stat_group_members.max_connections IS 'its max_connections when last read';
+COMMENT ON COLUMN mgrepl.stat_group_members.reserved_connections IS
+'how many of those the group''s role cannot use';
+
+REVOKE ALL ON FUNCTION mgrepl.group_member_report FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION mgrepl.group_member_report TO pg_monitor, mgrepl_admin;
+GRANT SELECT ON mgrepl.stat_group_members TO pg_monitor, mgrepl_admin;

@@ -34,6 +34,7 @@
 #include "pg/node/database_map.h"
 #include "pg/node/donor.h"
 #include "pg/node/lock_slots.h"
+#include "pg/node/group_members.h"
 #include "pg/node/shmem.h"
 #include "pg/node/survey.h"
 #include "pg/node/transfer.h"
@@ -113,6 +114,7 @@ mgrepl_shmem_request(void)
 	RequestNamedLWLockTranche(TRANCHE, 1);
 	RequestAddinShmemSpace(mgrepl_verify_shmem_size());
 	RequestAddinShmemSpace(mgrepl_group_report_shmem_size());
+	RequestAddinShmemSpace(mgrepl_group_members_shmem_size());
 }
 
 void
@@ -247,6 +249,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_counters_shmem_init();
 	mgrepl_verify_shmem_init();
 	mgrepl_group_report_shmem_init();
+	mgrepl_group_members_shmem_init();
 	mgrepl_database_map_shmem_init();
 	mgrepl_sequence_shmem_init();
 	mgrepl_work_shmem_init();
