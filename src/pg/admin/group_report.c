@@ -15,10 +15,12 @@
 #include "host/os/clock.h"
 #include "pg/admin/group_report.h"
 #include "pg/node/error.h"
+#include "pg/node/group_members.h"
 #include "pg/node/shmem.h"
 
 #define REPORTS_MAX		256
 #define EXPIRY_US		(10 * USECS_PER_MINUTE)
+#define REACHABLE		0
 #define AGE				(MGREPL_GROUP_FIGURES - 1)
 
 PG_FUNCTION_INFO_V1(mgrepl_group_report_refresh);
@@ -118,10 +120,34 @@ mgrepl_group_report_refresh(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
+/* The check uses an old connection, which works on while new sessions are refused. */
+static void
+require_usable_member(MgGroupReport *report, const MgGroupHealth *health)
+{
+	const char *error = health->members[0].error;
+
+	if (health->database != report->database || strcmp(health->name, report->name) != 0 ||
+		!mgrepl_group_health_is_current(health) || report->figures[REACHABLE] == 0)
+		return;
+	for (int i = 0; i < health->n_members; i++)
+	{
+		if (health->members[i].state == MG_GROUP_MEMBER_USABLE ||
+			health->members[i].state == MG_GROUP_MEMBER_UNKNOWN)
+			return;
+		if (health->members[i].state == MG_GROUP_MEMBER_LOGIN_FAILS)
+			error = health->members[i].error;
+	}
+	report->figures[REACHABLE] = 0;
+	snprintf(report->error, sizeof(report->error), "no member accepts new sessions: %s", error);
+}
+
 List *
 mgrepl_group_reports(void)
 {
 	List	   *copies = NIL;
+	List	   *healths = mgrepl_group_members_list();
+	ListCell   *report;
+	ListCell   *health;
 
 	LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
 	for (int i = 0; i < REPORTS_MAX; i++)
@@ -134,6 +160,10 @@ mgrepl_group_reports(void)
 			copies = lappend(copies, copy);
 		}
 	LWLockRelease(mgrepl_shared->status_lock);
+	foreach(report, copies)
+		foreach(health, healths)
+			require_usable_member(lfirst(report), lfirst(health));
+	list_free_deep(healths);
 	return copies;
 }
 

@@ -24,6 +24,7 @@
 #include "pg/node/damage.h"
 #include "pg/node/donor.h"
 #include "pg/node/order.h"
+#include "pg/node/group_members.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
 
@@ -349,6 +350,28 @@ put_groups(StringInfo to)
 	}
 }
 
+static void
+put_group_members(StringInfo to, const char *metric, bool only_usable, const char *description)
+{
+	ListCell   *cell;
+
+	begin_metric(to, metric, "gauge", description);
+	foreach(cell, mgrepl_group_members_list())
+	{
+		const MgGroupHealth *group = lfirst(cell);
+		int			n = 0;
+
+		for (int i = 0; i < group->n_members; i++)
+			n += only_usable ? group->members[i].state == MG_GROUP_MEMBER_USABLE :
+				group->members[i].state != MG_GROUP_MEMBER_UNLISTED;
+		appendStringInfo(to, "%s{database=\"", metric);
+		put_label(to, group->database_name);
+		appendStringInfoString(to, "\",group=\"");
+		put_label(to, group->name);
+		appendStringInfo(to, "\"} %d\n", n);
+	}
+}
+
 void
 mgrepl_metrics_write(StringInfo to, bool legacy)
 {
@@ -369,6 +392,8 @@ mgrepl_metrics_write(StringInfo to, bool legacy)
 	put_backup_chain(to);
 	put_verification(to);
 	put_groups(to);
+	put_group_members(to, "mgrepl_group_members", false, "configured and learned addresses of the node group's members");
+	put_group_members(to, "mgrepl_group_members_usable", true, "those at which the last login succeeded and could write");
 	put_slots(to, "mgrepl_slot_lag_bytes", mgrepl_local_slot_lag_bytes,
 			  "WAL of this node after the slot's confirmed position");
 	put_slots(to, "mgrepl_slot_retained_bytes", mgrepl_local_slot_retained_bytes,

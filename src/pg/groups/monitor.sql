@@ -106,3 +106,34 @@ COMMENT ON COLUMN mgrepl.stat_group_members.reserved_connections IS
 REVOKE ALL ON FUNCTION mgrepl.group_member_report FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION mgrepl.group_member_report TO pg_monitor, mgrepl_admin;
 GRANT SELECT ON mgrepl.stat_group_members TO pg_monitor, mgrepl_admin;
+
+CREATE FUNCTION mgrepl.group_learned_members(group_name text) RETURNS text
+LANGUAGE C STRICT AS 'MODULE_PATHNAME', 'mgrepl_group_learned_members';
+COMMENT ON FUNCTION mgrepl.group_learned_members(text) IS
+'internal: the learned members of a group, or null if they are already recorded';
+
+-- See src/pg/groups/members/definition.h.
+CREATE FUNCTION mgrepl.groups_record_members() RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET mgrepl.forward_ddl = off
+SET standard_conforming_strings = on AS $$
+DECLARE
+    g record;
+BEGIN
+    IF NOT EXISTS (SELECT FROM mgrepl.groups WHERE mgrepl.group_learned_members(name) IS NOT NULL)
+    THEN
+        RETURN;
+    END IF;
+    PERFORM mgrepl.lock_groups(during_move => true);
+    FOR g IN SELECT name, mgrepl.group_learned_members(name) AS members,
+            EXISTS (SELECT FROM pg_options_to_table(srvoptions) WHERE option_name = 'members')
+        FROM mgrepl.groups JOIN pg_foreign_server ON srvname = name
+    LOOP
+        CONTINUE WHEN g.members IS NULL;
+        EXECUTE format('ALTER SERVER %I OPTIONS (%s members %L)', g.name,
+            CASE WHEN g.exists THEN 'SET' ELSE 'ADD' END, g.members);
+        RAISE LOG 'mgrepl: learned members of node group "%": %', g.name, g.members;
+    END LOOP;
+END $$;
+COMMENT ON FUNCTION mgrepl.groups_record_members() IS
+'internal: records the members that this node has learned from the groups';
+REVOKE ALL ON FUNCTION mgrepl.group_learned_members, mgrepl.groups_record_members FROM PUBLIC;

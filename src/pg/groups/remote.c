@@ -28,6 +28,7 @@
 
 #define SILENCE_MS		4000
 #define INTERRUPTED_MS	2000
+#define SUSPECT_MS		1000
 #define CLEANUP_MS		100
 
 static int	group_timeout_ms = 0;
@@ -134,22 +135,38 @@ end_attempt(MgRemote *remote)
 	remote->attempt = NULL;
 }
 
+void
+mgrepl_remote_note(const MgRemote *remote, bool served)
+{
+	mgrepl_group_members_note(remote->server, remote->definition->fingerprint,
+							  mgrepl_address_host(&remote->member), remote->member.port, served);
+}
+
 bool
 mgrepl_remote_attempt(MgRemote *remote, int64 deadline_ms)
 {
 	PostgresPollingStatusType status = PGRES_POLLING_WRITING;
+	MgLoginKind kind = remote->use == MG_REMOTE_SESSION ? MG_LOGIN_SESSION : MG_LOGIN_APART;
+	int64		suspect_ms = now_ms() + SUSPECT_MS;
 
 	end_attempt(remote);
-	remote->attempt = mgrepl_login_start(remote->options, remote->member,
+	remote->attempt = mgrepl_login_start(remote->definition, &remote->member, kind,
 										 remote->session_settings);
 	while (status != PGRES_POLLING_OK && PQstatus(remote->attempt) != CONNECTION_BAD)
 	{
 		int			event = status == PGRES_POLLING_READING ?
 			WL_SOCKET_READABLE : WL_SOCKET_WRITEABLE;
 
-		if (!await_socket(remote->attempt, event, deadline_ms, &deadline_ms))
+		if (await_socket(remote->attempt, event, suspect_ms, &deadline_ms))
+			status = PQconnectPoll(remote->attempt);
+		else if (now_ms() >= deadline_ms)
 			return false;
-		status = PQconnectPoll(remote->attempt);
+		else
+		{
+			/* A statement_timeout may end this wait before its deadline. */
+			mgrepl_remote_note(remote, false);
+			suspect_ms = deadline_ms;
+		}
 	}
 	return true;
 }
@@ -180,8 +197,8 @@ static void
 leave_member(MgRemote *remote, const char *why)
 {
 	mgrepl_remote_close(remote, why);
-	if (remote->use < 0)
-		remote->member = (remote->member + 1) % remote->n_members;
+	mgrepl_remote_note(remote, false);
+	remote->next = (remote->next + 1) % remote->n_members;
 }
 
 bool

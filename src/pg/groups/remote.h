@@ -26,10 +26,12 @@ typedef struct MgRemote
 	NameData	group;
 	const char *session_settings;	/* for the login; NULL unless MG_REMOTE_SESSION */
 	MgAttachment attachment;	/* what a member must show */
-	MemoryContext memory;		/* of the options */
-	List	   *options;		/* of the server and its user mapping */
-	int			n_members;
-	int			member;			/* the current one, or the next to try */
+	MgGroupDefinition *definition;	/* NULL until it is configured */
+	int			n_members;		/* its addresses */
+	MgGroupAddress member;		/* the current one */
+	int			next;			/* the address to try first if the shared table does not help */
+	bool		is_verified;	/* the member is known to belong to the group */
+	uint32		table_version;	/* when the shared table last approved of the member */
 	PGconn	   *conn;			/* or NULL */
 	PGconn	   *attempt;		/* kept here because an interrupt would leak it */
 	PGresult   *result;			/* the same */
@@ -55,7 +57,10 @@ extern void mgrepl_remote_define(void);
 /* Returns false if the connection is known to be lost.  Does not wait. */
 extern bool mgrepl_remote_is_alive(MgRemote *remote);
 
-/* Keeps an idle connection, or tries each member, repeatedly for "patience_ms". */
+/*
+ * Keeps an idle connection, or tries each member, repeatedly for "patience_ms".  It does not wait
+ * for a group that is known to be down.
+ */
 extern bool mgrepl_remote_connect(MgRemote *remote, int patience_ms);
 extern void mgrepl_remote_close(MgRemote *remote, const char *why);
 
@@ -86,6 +91,9 @@ extern int64 mgrepl_remote_deadline(int timeout_ms);
 
 /* Returns false if the member has neither accepted nor refused remote->attempt in time. */
 extern bool mgrepl_remote_attempt(MgRemote *remote, int64 deadline_ms);
+
+/* Tells other sessions that the login at the current member has succeeded, or is in doubt. */
+extern void mgrepl_remote_note(const MgRemote *remote, bool served);
 extern int	mgrepl_remote_errfinal(const MgRemote *remote);
 
 #endif							/* MGREPL_GROUPS_REMOTE_H */

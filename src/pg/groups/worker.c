@@ -29,8 +29,12 @@
 #include "pg/commit/token.h"
 #include "pg/condition/gate.h"
 #include "pg/groups/checkpoint.h"
+#include "pg/groups/history.h"
+#include "pg/groups/map.h"
+#include "pg/groups/members/prober.h"
 #include "pg/groups/worker.h"
 #include "pg/node/database_map.h"
+#include "pg/node/group_members.h"
 #include "pg/node/shmem.h"
 #include "pg/util/clock.h"
 #include "pg/util/session.h"
@@ -39,6 +43,7 @@
 #define WATCH_MS	1000
 #define ROUND_MS	250
 #define WORKERS_MAX	4			/* further databases take turns */
+#define TURN_MS		4000		/* a prober needs this long to find a silent member */
 
 /* The extension can be older than the library. */
 #define SINCE_1_5(function) \
@@ -57,6 +62,7 @@ typedef struct Job
 static Job	jobs[] = {
 	{"SELECT mgrepl.groups_resolve()", 1000, true},
 	{"SELECT mgrepl.group_report_refresh()", 5000},
+	{SINCE_1_5("groups_record_members"), 2000, true},
 	{"SELECT mgrepl.groups_end_orphans()", 5000},
 	{"SELECT mgrepl.break_group_deadlocks()", 500},
 	{"SELECT mgrepl.analyze_shards(name) FROM mgrepl.groups", 60000},
@@ -80,6 +86,11 @@ static bool created_wrapper = false;
 static MgWorkKind workers = {
 	.type = MG_GROUPS_WORKER_TYPE, .function = "mgrepl_groups_main", .limit = WORKERS_MAX,
 	.what = "a background worker for node groups"
+};
+
+static MgWorkKind probers = {
+	.type = MG_GROUPS_WORKER_TYPE " prober", .function = "mgrepl_groups_prober_main",
+	.limit = WORKERS_MAX, .what = "a background worker that watches the members of node groups"
 };
 
 Size
@@ -270,6 +281,8 @@ mgrepl_groups_main(const MgWork *work)
 	before_shmem_exit(forget_if_terminated, (Datum) 0);
 	while (may_stay(&has_groups))
 	{
+		if (!mgrepl_work_has_process(&probers, MyDatabaseId))
+			(void) mgrepl_work_start((MgWork) {&probers, MyDatabaseId, MyDatabaseId}, NULL);
 		mgrepl_checkpoint_round();
 		for (size_t i = 0; i < lengthof(jobs); i++)
 			if (mgrepl_now_us() >= jobs[i].due_us &&
@@ -286,4 +299,84 @@ mgrepl_groups_main(const MgWork *work)
 	}
 	if (!has_groups)
 		pg_atomic_write_u64(&shared->dismissed, (uint64) work->args[0] << 32 | MyDatabaseId);
+}
+
+/* Returns false for a group that this database must not use.  The periodic jobs report why. */
+static bool
+is_attached(const ForeignServer *server)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	volatile bool attached = true;
+
+	PG_TRY();
+	{
+		mgrepl_history_check(server);
+	}
+	PG_CATCH();
+	{
+		MemoryContextSwitchTo(caller);
+		FlushErrorState();
+		attached = false;
+	}
+	PG_END_TRY();
+	return attached;
+}
+
+/* Tells the prober which groups the database has. */
+static void
+list_groups_to_probe(void)
+{
+	List	   *servers = NIL;
+	ListCell   *cell;
+
+	StartTransactionCommand();
+	foreach(cell, mgrepl_map_has_groups() ? mgrepl_map_groups() : NIL)
+	{
+		ForeignServer *server = GetForeignServerByName(lfirst(cell), true);
+
+		if (server == NULL || !is_attached(server))
+			continue;
+		mgrepl_prober_watch(server);
+		servers = lappend_oid(servers, server->serverid);
+	}
+	mgrepl_prober_keep(servers);
+
+	/* Nothing was written, and this cleans up after an error in is_attached(). */
+	AbortCurrentTransaction();
+}
+
+static void
+forget_members_if_terminated(int code, Datum arg)
+{
+	if (code != 0)
+		mgrepl_group_members_forget(NIL);
+}
+
+void
+mgrepl_groups_prober_main(const MgWork *work)
+{
+	int64		turn_ends_us = mgrepl_now_us() + TURN_MS * INT64CONST(1000);
+	int64		due_us = 0;
+	bool		has_groups = true;
+
+	mgrepl_groups_worker_settings();
+	before_shmem_exit(forget_members_if_terminated, (Datum) 0);
+	while (mgrepl_now_us() < turn_ends_us || !mgrepl_work_must_make_room())
+	{
+		if (mgrepl_now_us() >= due_us)
+		{
+			if (!may_stay(&has_groups))
+				break;
+			list_groups_to_probe();
+			due_us = mgrepl_now_us() + WATCH_MS * INT64CONST(1000);
+		}
+		mgrepl_sleep(mgrepl_prober_step(), MG_WAIT_MAIN);
+		if (ConfigReloadPending)
+		{
+			ConfigReloadPending = false;
+			ProcessConfigFile(PGC_SIGHUP);
+		}
+	}
+	if (!has_groups)
+		mgrepl_group_members_forget(NIL);
 }

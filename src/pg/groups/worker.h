@@ -22,4 +22,7 @@ extern void mgrepl_groups_worker_settings(void);
 
 extern PGDLLEXPORT void mgrepl_groups_main(const MgWork *work);
 
+/* The main function of the prober (members/prober.h), which the first worker starts */
+extern PGDLLEXPORT void mgrepl_groups_prober_main(const MgWork *work);
+
 #endif							/* MGREPL_GROUPS_WORKER_H */

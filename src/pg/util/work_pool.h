@@ -14,7 +14,7 @@
 
 #include "postmaster/bgworker.h"
 
-#define MG_WORK_PLACES		112	/* the limits of all kinds must not add up to more */
+#define MG_WORK_PLACES		116	/* the limits of all kinds must not add up to more */
 
 typedef struct MgWorkKind
 {

@@ -13,7 +13,6 @@
 #include "pg/node/shmem.h"
 
 #define OPTIONS_MAX		80
-#define HOST_MAX		256
 
 /* The first five are those that postgres_fdw would set.  A session overrides some. */
 #define SETTINGS \
@@ -37,13 +36,6 @@ mgrepl_remote_own_name(void)
 	return NameStr(name);
 }
 
-bool
-mgrepl_login_is_list(const char *keyword)
-{
-	return strcmp(keyword, "host") == 0 || strcmp(keyword, "hostaddr") == 0 ||
-		strcmp(keyword, "port") == 0;
-}
-
 static bool
 is_libpq_option(const char *keyword)
 {
@@ -58,37 +50,39 @@ is_libpq_option(const char *keyword)
 }
 
 PGconn *
-mgrepl_login_start(List *options, int member, const char *session_settings)
+mgrepl_login_start(const MgGroupDefinition *definition, const MgGroupAddress *address,
+				   MgLoginKind kind, const char *session_settings)
 {
 	const char *keywords[OPTIONS_MAX] = {"keepalives_idle", "keepalives_interval",
 		"tcp_user_timeout"};
 	const char *values[OPTIONS_MAX] = {"10", "2", "20000"};
-	char		items[OPTIONS_MAX][HOST_MAX];
 	char		settings[4096] = SETTINGS;
 	char		name[2 * NAMEDATALEN] = "mgrepl_groups";	/* a drain spares this prefix */
 	int			n = 3;
 	ListCell   *cell;
 
-	foreach(cell, options)
+	foreach(cell, definition->options)
 	{
 		DefElem    *option = lfirst(cell);
 		const char *value = strVal(option->arg);
 
-		if (!is_libpq_option(option->defname) || n >= OPTIONS_MAX - 5)
+		if (!is_libpq_option(option->defname) || mgrepl_definition_is_list(option->defname) ||
+			n >= OPTIONS_MAX - 8)
 			continue;
 		if (strcmp(option->defname, "options") == 0)
 			snprintf(settings, sizeof(settings), "%.1024s %s", value, SETTINGS);
-		if (mgrepl_login_is_list(option->defname))
-		{
-			for (int i = 0; i < member && strchr(value, ',') != NULL; i++)
-				value = strchr(value, ',') + 1;
-			snprintf(items[n], HOST_MAX, "%.*s", (int) strcspn(value, ","), value);
-			value = items[n];
-		}
 		keywords[n] = option->defname;
 		values[n++] = value;
 	}
-	if (session_settings != NULL)
+	keywords[n] = "host";
+	values[n++] = address->host;
+	keywords[n] = "hostaddr";
+	values[n++] = address->hostaddr;
+	keywords[n] = "port";
+	values[n++] = address->port;
+	if (kind == MG_LOGIN_PROBE)
+		strlcat(name, " probe", sizeof(name));
+	if (kind == MG_LOGIN_SESSION)
 	{
 		char		cluster[9] = "";
 
@@ -107,7 +101,7 @@ mgrepl_login_start(List *options, int member, const char *session_settings)
 	keywords[n] = "client_encoding";
 	values[n++] = GetDatabaseEncodingName();
 	keywords[n] = "target_session_attrs";
-	values[n] = "read-write";
+	values[n] = kind == MG_LOGIN_PROBE ? "any" : "read-write";
 	mg_user_files_choose();
 	return PQconnectStartParams(keywords, values, false);
 }

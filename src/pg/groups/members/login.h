@@ -7,7 +7,8 @@
 #include "postgres.h"
 
 #include "libpq-fe.h"
-#include "nodes/pg_list.h"
+
+#include "pg/groups/members/definition.h"
 
 /* The longest waits for a login: if there is another member to try, and otherwise */
 #define MG_CONNECT_MS		3000
@@ -19,9 +20,16 @@
 /* This node's name in mgrepl.members */
 extern char *mgrepl_remote_own_name(void);
 
-extern bool mgrepl_login_is_list(const char *keyword);
+typedef enum MgLoginKind
+{
+	MG_LOGIN_APART,
+	MG_LOGIN_SESSION,			/* for a user's transactions; adds session_settings */
+	MG_LOGIN_PROBE				/* succeeds on a read-only member too */
+} MgLoginKind;
 
-/* session_settings is NULL unless the connection serves a user's transactions. */
-extern PGconn *mgrepl_login_start(List *options, int member, const char *session_settings);
+/* Like PQconnectStart().  It waits only to resolve a host name. */
+extern PGconn *mgrepl_login_start(const MgGroupDefinition *definition,
+								  const MgGroupAddress *address, MgLoginKind kind,
+								  const char *session_settings);
 
 #endif							/* MGREPL_GROUPS_MEMBERS_LOGIN_H */
