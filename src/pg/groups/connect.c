@@ -176,12 +176,31 @@ relay_warning(void *arg, const PGresult *notice)
 	RESUME_INTERRUPTS();
 }
 
+bool
+mgrepl_remote_admit(MgRemote *remote)
+{
+	const char *question = mgrepl_history_question(&remote->attachment);
+	const char *refusal;
+
+	if (question == NULL)
+		return true;
+	mgrepl_remote_send(remote, question);
+	if (mgrepl_remote_wait(remote, MG_ANSWER_MS) == NULL)
+		return false;
+	refusal = mgrepl_history_refusal(&remote->attachment, remote->result);
+	if (refusal != NULL)
+		mgrepl_remote_close(remote, refusal);
+	return refusal == NULL;
+}
+
 /* Another server may have taken over a learned address. */
 static bool
 verify_member(MgRemote *remote, int64 deadline_ms)
 {
 	PGresult   *result;
 
+	if (remote->attachment.number != 0)
+		return mgrepl_remote_admit(remote);
 	if (remote->member.is_configured)
 		return true;
 	mgrepl_remote_send(remote, "SELECT mgrepl.history()");
@@ -238,23 +257,6 @@ try_members(MgRemote *remote, MgGroupHealth *health, Rank worst, int64 limit_ms)
 				return true;
 		}
 	return false;
-}
-
-bool
-mgrepl_remote_admit(MgRemote *remote)
-{
-	const char *question = mgrepl_history_question(&remote->attachment);
-	const char *refusal;
-
-	if (question == NULL)
-		return true;
-	mgrepl_remote_send(remote, question);
-	if (mgrepl_remote_wait(remote, MG_ANSWER_MS) == NULL)
-		return false;
-	refusal = mgrepl_history_refusal(&remote->attachment, remote->result);
-	if (refusal != NULL)
-		leave_member(remote, refusal);
-	return refusal == NULL;
 }
 
 bool
