@@ -135,6 +135,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot use node group {{ $labels.group }}; see mgrepl.stat_groups"
 
+      - alert: MgreplGroupDegraded
+        expr: mgrepl_group_members_usable < mgrepl_group_members and mgrepl_group_members_usable > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use all members of node group {{ $labels.group }}; see mgrepl.stat_group_members"
+
       - alert: MgreplGroupInDoubt
         expr: mgrepl_group_in_doubt > 0
         for: 2m

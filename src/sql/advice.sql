@@ -196,6 +196,51 @@ COMMENT ON COLUMN mgrepl.settings.node IS 'name of the node';
 COMMENT ON COLUMN mgrepl.settings.state IS 'applied, pending, pending restart, deferred, overridden or rejected';
 COMMENT ON COLUMN mgrepl.settings.detail IS 'the reason, or the node''s own value and its source';
 
+-- A group without any usable member is reported through mgrepl.stat_groups.  Several addresses can
+-- lead to one member.  This script precedes the view that it reads, hence PL/pgSQL.
+CREATE FUNCTION mgrepl.group_member_advice() RETURNS TABLE (finding text, why text, remedy text)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+    RETURN QUERY
+    WITH address AS (
+        SELECT m.*, concat(m.host, ':' || m.port) AS address,
+            bool_or(m.usable) OVER (PARTITION BY m.database, m.group_name,
+                coalesce(m.member, concat(m.host, ':' || m.port))) AS is_served
+        FROM mgrepl.stat_group_members m WHERE m.state <> 'unknown'
+    ), g AS (
+        SELECT format('group "%s" of database "%s"', a.group_name, a.database) AS name,
+            count(DISTINCT coalesce(a.member, a.address)) AS members,
+            count(DISTINCT coalesce(a.member, a.address)) FILTER (WHERE a.usable) AS usable,
+            string_agg(format('%s (%s)', a.address, a.state), ', ' ORDER BY a.address)
+                FILTER (WHERE NOT a.is_served AND a.state <> 'unlisted') AS lost,
+            string_agg(format('%s (%s)', a.address, a.error), ', ' ORDER BY a.address)
+                FILTER (WHERE a.state = 'login fails') AS refusing,
+            bool_or(a.configured AND a.state IN ('unreachable', 'silent')) AS has_dead_address,
+            string_agg(a.address, ', ' ORDER BY a.address)
+                FILTER (WHERE NOT a.configured AND (a.usable OR a.state = 'unlisted')) AS missing
+        FROM address a GROUP BY a.database, a.group_name
+    )
+    SELECT r.finding, r.why, r.remedy FROM g, LATERAL (VALUES
+        (g.usable > 0 AND g.lost IS NOT NULL,
+            format('%s has %s of %s members usable; not %s', g.name, g.usable, g.members, g.lost),
+            'this node has fewer members to turn to if another one fails',
+            'See mgrepl.stat_group_members. If a member is gone for good, call mgrepl.alter_group() with the current ones.'),
+        (g.refusing IS NOT NULL, format('the login to %s fails at %s', g.name, g.refusing),
+            'new sessions cannot use these members',
+            'Correct pg_hba.conf or the certificate there, or give mgrepl.alter_group() the current password.'),
+        (g.has_dead_address AND g.missing IS NOT NULL,
+            format('the connection string of %s is outdated: it lacks %s', g.name, g.missing),
+            'the password is sent to any server that takes over a former member''s address',
+            'Call mgrepl.alter_group() with the current members.')) r (is_so, finding, why, remedy)
+    WHERE r.is_so;
+END
+$$;
+COMMENT ON FUNCTION mgrepl.group_member_advice() IS
+'internal: the problems that this node has with the members of node groups';
+REVOKE ALL ON FUNCTION mgrepl.group_member_advice() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION mgrepl.group_member_advice() TO pg_monitor, mgrepl_admin;
+
 -- Each row of the list is a question that an operator would ask too late.
 CREATE VIEW mgrepl.advice AS
     WITH fact AS MATERIALIZED (
@@ -328,6 +373,8 @@ CREATE VIEW mgrepl.advice AS
         'the last running node acknowledges commits alone, and they are lost with its disk',
         'When all nodes and arbitrators are members, run mgreplctl config set mgrepl.quorum voters.'
     FROM mgrepl.status s WHERE s.name = 'quorum' AND s.value = 'members' AND (SELECT count(*) FROM mgrepl.member_health) > 1
+    UNION ALL
+    SELECT (SELECT m.name FROM mgrepl.members m WHERE m.is_self), g.finding, g.why, g.remedy FROM mgrepl.group_member_advice() g
     UNION ALL
     SELECT min(c.node) FILTER (WHERE c.state <> 'off'), 'it is the only node that archives WAL',
         'commits made while it is down or being rebuilt can be missing from the archive',

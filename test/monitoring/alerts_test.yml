@@ -232,6 +232,10 @@ tests:
     input_series:
       - series: 'mgrepl_group_reachable{instance="a",group="g"}'
         values: 1x10 0x30
+      - series: 'mgrepl_group_members{instance="a",group="i"}'
+        values: 3x40
+      - series: 'mgrepl_group_members_usable{instance="a",group="i"}'
+        values: 3x8 2x31
       - series: 'mgrepl_group_in_doubt{instance="a",group="h"}'
         values: 0x8 1x31
     promql_expr_test:
@@ -240,6 +244,8 @@ tests:
         eval_time: 40m
         exp_samples:
           - labels: '{alertname="MgreplGroupUnreachable",severity="critical",instance="a",group="g"}'
+            value: 1
+          - labels: '{alertname="MgreplGroupDegraded",severity="warning",instance="a",group="i"}'
             value: 1
           - labels: '{alertname="MgreplGroupInDoubt",severity="warning",instance="a",group="h"}'
             value: 1
