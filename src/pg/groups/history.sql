@@ -25,8 +25,8 @@ $$;
 COMMENT ON FUNCTION mgrepl.group_record_attachment IS
 'internal: records the history that a node group must have';
 
--- Describes what a group lacks, or returns null if that is nothing.  "recorded" are the words of the
--- server's VERSION.  The seqnos of two branches agree only up to the start of the newer one.
+-- Describes what a group lacks, or returns null if that is nothing.  "recorded" has the words of
+-- its VERSION.  The seqnos of two branches agree only up to the start of the newer one.
 CREATE FUNCTION mgrepl.group_loss(name text, recorded text[], actual text) RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
 AS $$
@@ -58,7 +58,9 @@ BEGIN
             ELSE 'It was restored, or its bootstrap was forced.' END,
         CASE WHEN kept.name IS NULL
             THEN 'It is not known to have any global checkpoint, so any of its commits may be lost.'
-            ELSE format('It still has global checkpoint %s, so its commits since %s may be lost.',
+            ELSE format('It %s global checkpoint %s, so its commits since %s may be lost.',
+                -- A copy has used further seqnos since its start.
+                CASE WHEN actual = recorded[2] THEN 'appears to have' ELSE 'still has' END,
                 kept.name, date_trunc('second', kept.taken)) END,
         'Transactions that also wrote in other clusters may be half applied.',
         'It lacks these shards: ' || missing || '.');

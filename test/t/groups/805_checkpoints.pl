@@ -98,7 +98,7 @@ find(sub { unlink if -f && !-e "$data.old" . substr($File::Find::name, length $d
 system_or_bail('cp', '-a', "$data.old/.", $data);
 $group->start_node(1);
 $group->wait_synced(1);
-$q->refuses(1, $_, '08001', qr/may\ lack\ commits/x, "an older copy is refused: $_")
+like($q->try(1, $_)->{err}, qr/08001.*may\ lack\ commits/sx, "an older copy is refused: $_")
   for add($in_b), q{SELECT mgrepl.group_resolve('b')};
 ok($q->try(1, add($in_a))->{ok}, '... while the other group works');
 wait_condition('group_went_back', 1);
@@ -116,8 +116,11 @@ wait_condition('group_went_back', 0);
 my @words = split ' ', $q->sql(1, q{SELECT srvversion FROM pg_foreign_server WHERE srvname = 'b'});
 $q->sql(1, "SET mgrepl.forward_ddl = off; ALTER SERVER b VERSION '$words[0] "
 	  . ($words[1] =~ s/.$/7/xr) . "'; DROP TABLE mgrepl_groups.checkpoints; " . add($in_b));
+$group->sql(1, 'SET mgrepl.replicate = off;
+	ALTER FUNCTION mgrepl.last_write_seqno RENAME TO absent');
 checkpoint_after(add($in_b));
-pass('an attachment of release 1.6 keeps working, and gets checkpoints');
+wait_idle();
+ok(checkpoint_after(add($in_b)), 'a group of release 1.6 keeps working, and gets checkpoints');
 
 must($holder, add($in_b));
 $group->main->command(1, 'SELECT mgrepl.leave()');
@@ -125,8 +128,8 @@ $group->main->command(1, 'SELECT mgrepl.bootstrap(force => true)');
 $group->wait_synced(1);
 wait_condition('group_went_back', 1);
 is($holder->run(add($in_b))->{sqlstate}, '08001', 'a new branch is refused in an open session');
-$q->refuses(1, q{SELECT mgrepl.attach_group('b')}, '55000',
-	qr/bootstrap\ was\ forced.*still\ has\ global/x, '... until the loss is accepted');
+like($q->try(1, q{SELECT mgrepl.attach_group('b')})->{err},
+	qr/55000.*bootstrap\ was\ forced.*still\ has\ global/sx, '... until the loss is accepted');
 $q->try(1, q{SELECT mgrepl.attach_group('b', force => true)});
 ok($holder->run(add($in_b))->{ok}, '... and then works');
 $holder->quit;

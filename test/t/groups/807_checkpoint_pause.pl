@@ -6,11 +6,12 @@ use warnings;
 use List::Util qw(max);
 use MgGroups;
 use MgLocks qw(must);
+use PostgreSQL::Test::Utils;
 use Test::More;
 use Time::HiRes qw(time);
 
 # No node is suspected, so a frozen one stays a member.
-my $rig = MgGroups->new(calm => 1, query_nodes => 3, groups => [ 1, 1 ],
+my $rig = MgGroups->new(calm => 1, query_nodes => 3, groups => [ 3, 1 ],
 	conf => 'mgrepl.global_checkpoint_interval = 200ms');
 my ($q, $group) = ($rig->query, $rig->group('b'));
 $q->sql(1, q{
@@ -84,6 +85,13 @@ $q->resume($third);
 $q->node($leader)->stop;
 MgCluster::wait_for('a new leader', sub { $q->try($writer, 'INSERT INTO cash VALUES (0)')->{ok} });
 ok(has_checkpoint(), 'the next leader takes over');
+
+# ---- a group fails over ----
+$rig->group('a')->node(1)->stop;
+MgCluster::wait_for('the next member', sub { $session->run('TABLE account')->{ok} });
+ok(has_checkpoint(), 'checkpoints go on after a failover in a group');
+unlike(join('', map { slurp_file($q->node($_)->logfile) } $q->all), qr/may\ lack\ commits/x,
+	'... which was never refused');
 $session->quit;
 
 done_testing();
