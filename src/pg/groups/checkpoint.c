@@ -353,11 +353,12 @@ schedule_next(Schedule *schedule, const Round *round, const ErrorData *error)
 		schedule->failing_since_us = now_us;
 	if (now_us - schedule->failing_since_us < OLD_AFTER * interval_us)
 		return;
-	why = error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE ?
-		"the table of commit tokens stayed locked, or a query node did not answer" : error->message;
+	why = error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE ? error->message :
+		"the table of commit tokens stayed locked, or a query node did not answer";
 	if (mgrepl_condition_raise(MG_COND_CHECKPOINT_OLD, (MgEvidence) {
 			.detail = psprintf("it has taken no global checkpoint for " INT64_FORMAT " s: %s",
-							   (int64) ((now_us - schedule->failing_since_us) / USECS_PER_SEC), why),
+							   (int64) ((now_us - schedule->failing_since_us) / USECS_PER_SEC),
+							   why),
 			.database = MyDatabaseId, .database_name = round->database_name}))
 		ereport(LOG,
 				(errmsg("mgrepl: could not take a global checkpoint: %s", why),
