@@ -57,7 +57,7 @@ is($c->sql(1, q{SELECT string_agg(condition, ' ') FROM mgrepl.condition_type_row
 my %raised = map { $_ => 1 } map { @{ $_->{raises} // [] } } values %MgMishaps::all;
 
 # Mishaps have no node groups, so the tests of groups must wait for those conditions.
-$raised{$_} = 1 for map { slurp_file($_) =~ /wait_condition[(]'(\w+)', 1/gx } glob "$FindBin::Bin/../groups/*.pl";
+$raised{$_} = 1 for map { slurp_file($_) =~ /wait_condition[(]'(\w+)',\s1/gx } glob "$FindBin::Bin/../groups/*.pl";
 is(join(' ', grep { !$raised{$_} } $rows =~ /^[|] (\w+)/gm), '', 'each row has a mishap that raises it');
 
 $c->wait_sql($_, $listed, 'none') for $c->all;
