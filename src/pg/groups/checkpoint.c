@@ -62,7 +62,7 @@ typedef struct Schedule
 	int			backoff;		/* in intervals [owner] */
 } Schedule;
 
-/* A checkpoint that all clusters have, but that is not recorded yet */
+/* The checkpoint that is being taken */
 typedef struct Checkpoint
 {
 	const char *name;
@@ -261,19 +261,23 @@ watch_groups(Round *round)
 			.database = MyDatabaseId, .database_name = round->database_name});
 }
 
-/* Sets the marks, if a cluster has written.  The end of the transaction ends the barrier. */
+/* Leaves the name NULL if no cluster has written. */
+static void
+choose_name(Round *round)
+{
+	round->checkpoint.name = query_value("SELECT mgrepl.checkpoint_next()");
+}
+
+/* Sets the marks in all clusters.  The end of the transaction ends the barrier. */
 static void
 set_marks(Round *round)
 {
 	Checkpoint *checkpoint = &round->checkpoint;
-	const char *name = query_value("SELECT mgrepl.checkpoint_next()");
 	List	   *rows;
 	List	   *groups = NIL;
 	List	   *seqnos;
 	ListCell   *cell;
 
-	if (name == NULL)
-		return;
 	if (!XLogIsNeeded())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -287,9 +291,8 @@ set_marks(Round *round)
 		mgrepl_raise_behind();
 	round->has_stopped_commits = true;
 	checkpoint->taken = GetCurrentTimestamp();
-	seqnos = mgrepl_barrier_mark_groups(name, groups, LOCK_MS, PAUSE_MS);
-	checkpoint->seqno = mgrepl_mark_set(name);
-	checkpoint->name = name;
+	seqnos = mgrepl_barrier_mark_groups(checkpoint->name, groups, LOCK_MS, PAUSE_MS);
+	checkpoint->seqno = mgrepl_mark_set(checkpoint->name);
 	initStringInfo(&checkpoint->groups);
 	foreach(cell, rows)
 	{
@@ -320,10 +323,12 @@ take_checkpoint(Round *round)
 	ErrorData  *error;
 
 	pgstat_report_activity(STATE_RUNNING, "global checkpoint");
-	error = run_step(set_marks, round);
+	error = run_step(choose_name, round);
 	if (error == NULL && round->checkpoint.name != NULL)
 	{
-		error = run_step(record_checkpoint, round);
+		error = run_step(set_marks, round);
+		if (error == NULL)
+			error = run_step(record_checkpoint, round);
 		if (error == NULL)
 			mgrepl_mark_note_checkpoint(mgrepl_my_slot()->seqno);
 	}

@@ -96,7 +96,8 @@ COMMENT ON FUNCTION mgrepl.group_attachments IS
 'internal: each node group with its position at the last global checkpoint';
 
 -- Returns the name of the next checkpoint, or null if no cluster has written since the last.  Asks
--- every group in any case, so that no commit is stopped for one that does not answer.
+-- every group in any case, so that no commit is stopped for one that does not answer.  The caller
+-- must commit before it uses the name.
 CREATE FUNCTION mgrepl.checkpoint_next() RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET mgrepl.group_timeout = 2000 AS $$
 DECLARE
@@ -104,6 +105,7 @@ DECLARE
     g record;
     written bigint;
     is_due boolean;
+    chosen bigint;
 BEGIN
     SELECT * INTO last FROM mgrepl.checkpoint_list(1);
 
@@ -123,8 +125,18 @@ BEGIN
         END IF;
         is_due := is_due OR (written <= g.seqno + 1) IS NOT TRUE;
     END LOOP;
-    RETURN CASE WHEN is_due AND FOUND AND to_regclass('mgrepl_groups.checkpoints') IS NOT NULL THEN
-        mgrepl.checkpoint_prefix() || greatest(mgrepl.checkpoint_clock(), last.number + 1) END;
+    IF NOT (is_due AND FOUND) OR to_regclass('mgrepl_groups.checkpoints') IS NULL THEN
+        RETURN NULL;
+    END IF;
+
+    -- A failed attempt leaves its mark in some groups, and a recovery stops at the first mark of a
+    -- name.  So no name may be used twice.  If the clock is behind, the last row keeps the count.
+    chosen := mgrepl.checkpoint_clock();
+    IF chosen <= last.number THEN
+        UPDATE mgrepl_groups.checkpoints c SET number = c.number + 1 WHERE c.number = last.number
+        RETURNING c.number INTO chosen;
+    END IF;
+    RETURN mgrepl.checkpoint_prefix() || chosen;
 END $$;
 COMMENT ON FUNCTION mgrepl.checkpoint_next IS 'internal: names a global checkpoint, if one is due';
 
@@ -132,8 +144,13 @@ COMMENT ON FUNCTION mgrepl.checkpoint_next IS 'internal: names a global checkpoi
 -- hour for a month.
 CREATE FUNCTION mgrepl.checkpoint_record(name text, taken timestamptz, seqno bigint, groups jsonb)
 RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    chosen bigint := split_part(name, '_', 4);
 BEGIN
-    INSERT INTO mgrepl_groups.checkpoints VALUES (split_part(name, '_', 4)::bigint, name, taken,
+    -- mgrepl.checkpoint_next() may have given this number to the last row.
+    UPDATE mgrepl_groups.checkpoints c SET number = split_part(c.name, '_', 4)::bigint
+    WHERE c.number = chosen;
+    INSERT INTO mgrepl_groups.checkpoints VALUES (chosen, name, taken,
         taken + CASE WHEN date_trunc('hour', taken) =
             (SELECT date_trunc('hour', c.taken) FROM mgrepl.checkpoint_list(1) c)
             THEN interval '10 min' ELSE interval '31 days' END, seqno, groups);

@@ -62,6 +62,18 @@ unlike(join('', map { slurp_file($_->node(1)->logfile) } $rig->clusters),
 $q->sql(1, q{INSERT INTO mgrepl_groups.checkpoints (number, expires) VALUES (1, now())});
 $q->wait_sql(1, 'SELECT count(*) FROM mgrepl_groups.checkpoints WHERE number = 1', 0);
 
+# ---- a leader whose clock is behind that of the previous one ----
+my $ahead = $q->sql(1, q{
+	BEGIN;
+	LOCK mgrepl_groups.checkpoints;
+	INSERT INTO mgrepl_groups.checkpoints (number, name, taken)
+	SELECT n, mgrepl.checkpoint_prefix() || n, now() FROM (
+		SELECT mgrepl.checkpoint_clock() + 3600 * 1e6::bigint) ahead (n);
+	SELECT mgrepl.checkpoint_next() < mgrepl.checkpoint_next();
+	END});
+is($ahead, 't', 'an attempt never reuses the name of one that has failed');
+ok(checkpoint_after(add($in_a)), '... and checkpoints go on');
+
 # ---- a long transaction with a commit token ----
 my $holder = $q->session(1);
 must($holder, 'BEGIN; SELECT mgrepl.commit_token()');
