@@ -245,12 +245,13 @@ mgrepl_history_expect(const ForeignServer *group, MgAttachment *attachment)
 
 /*
  * In transparent mode, a member catches up before it answers.  If it is stalled and cannot do so,
- * its writeset log shows that the group has not lost the checkpoint.
+ * its writeset log shows that the group has not lost the checkpoint.  A member that is behind and
+ * outside the primary component proves nothing about its group, so it answers null.
  */
 const char *
 mgrepl_history_question(const MgAttachment *attachment)
 {
-	static char sql[256];
+	static char sql[384];
 	const Published *entry;
 	unsigned long long seqno;
 
@@ -262,7 +263,8 @@ mgrepl_history_question(const MgAttachment *attachment)
 	LWLockRelease(mgrepl_shared->status_lock);
 	snprintf(sql, sizeof(sql),
 			 "SELECT mgrepl.history(), split_part(mgrepl.gtid(), ':', 2)::bigint >= %llu OR "
-			 "(SELECT value::bigint >= %llu FROM mgrepl.status WHERE name = 'log_last')",
+			 "(SELECT value::bigint >= %llu FROM mgrepl.status WHERE name = 'log_last' AND "
+			 "EXISTS (SELECT FROM mgrepl.status WHERE name = 'primary' AND value = 'on'))",
 			 seqno, seqno);
 	return sql;
 }
@@ -276,7 +278,7 @@ mgrepl_history_refusal(const MgAttachment *attachment, const PGresult *answer)
 	if (PQresultStatus(answer) != PGRES_TUPLES_OK || PQntuples(answer) != 1)
 		return PQresultErrorMessage(answer);
 	if (PQgetisnull(answer, 0, 1))
-		return "The member is not in a cluster.";
+		return "The member is not in the primary component of a cluster.";
 	is_refused = strcmp(PQgetvalue(answer, 0, 0), attachment->history) != 0 ||
 		strcmp(PQgetvalue(answer, 0, 1), "t") != 0;
 	LWLockAcquire(mgrepl_shared->status_lock, LW_EXCLUSIVE);
