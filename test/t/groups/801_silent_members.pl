@@ -13,13 +13,29 @@ my @ports    = map { $ga->node($_)->port } $ga->all;
 my $ask_port = q{SELECT r[1] FROM mgrepl.group_query('a', 'SHOW port', false) r};
 my $states   = q{SELECT string_agg(state, ', ' ORDER BY member) FROM mgrepl.stat_group_members};
 
+sub in_new_session
+{
+	my ($sql) = @_;
+	my $session = $q->session(1);
+	my $r       = $session->run($sql);
+	$session->quit;
+	return $r;
+}
+
+sub wait_member
+{
+	my ($port) = @_;
+	return MgCluster::wait_for("a new session to use port $port",
+		sub { (in_new_session($ask_port)->{out} // '') eq $port });
+}
+
 # A session that waits for a silent member, or for a failover, always runs into this timeout.
 # A busy machine can cause that too, so the statement is repeated in new sessions.
 sub without_waiting
 {
 	my $r;
 	MgCluster::wait_for('a statement that does not wait', sub {
-		$r = $q->try(1, "SET statement_timeout = 900; $ask_port");
+		$r = in_new_session("SET statement_timeout = 900; $ask_port");
 		return ($r->{sqlstate} // '') ne '57014';
 	});
 	return $r;
@@ -43,7 +59,7 @@ $old->quit;
 
 $q->pause_workers(1, 'mgrepl groups prober');
 $ga->resume(1);
-ok($q->wait_sql(1, $ask_port, $ports[0]), 'sessions ignore results that the prober does not renew');
+ok(wait_member($ports[0]), 'sessions ignore results that the prober does not renew');
 $ga->pause_postmaster(1);
 my $hasty = $q->session(1);
 $hasty->run('SET statement_timeout = 900');
@@ -60,12 +76,12 @@ $ga->pause_postmaster($_) for $ga->all;
 $q->wait_sql(1, $states, 'silent, silent, silent');
 is(without_waiting()->{sqlstate}, '08001', 'sessions fail at once for a silent group');
 $ga->resume($_) for $ga->all;
-ok($q->wait_sql(1, "SELECT count(*) FROM ($ask_port) p", 1), '... and use it when it is back');
+ok(wait_member($ports[0]), '... and use it when it is back');
 
 $ga->node($_)->stop for reverse $ga->all;
 is(without_waiting()->{sqlstate}, '08001', 'sessions fail at once for a stopped group');
 $ga->start_node($_) for $ga->all;
 $ga->wait_synced($_) for $ga->all;
-ok($q->try(1, $ask_port)->{ok}, '... and the first one after its start succeeds');
+ok(in_new_session($ask_port)->{ok}, '... and the first one after its start succeeds');
 
 done_testing();
