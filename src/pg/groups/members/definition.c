@@ -79,7 +79,7 @@ count_items(const char *list)
 	return n;
 }
 
-/* Copies an item of a list.  The last item also stands for all later ones, as a single port does. */
+/* Copies an item of a list.  The last one stands for all later ones, as a single port does. */
 static void
 copy_item(char *to, size_t size, const char *list, int number)
 {

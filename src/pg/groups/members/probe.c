@@ -230,7 +230,8 @@ continue_queries(MgProbe *probe, const MgGroupDefinition *definition, MgGroupLis
 }
 
 bool
-mgrepl_member_probe_advance(MgProbe *probe, const MgGroupDefinition *definition, MgGroupListing *listing)
+mgrepl_member_probe_advance(MgProbe *probe, const MgGroupDefinition *definition,
+							MgGroupListing *listing)
 {
 	int64		waited_ms = (mgrepl_now_us() - probe->started_us) / 1000;
 

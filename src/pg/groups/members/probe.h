@@ -1,5 +1,5 @@
 /*
- * pg/groups/members/probe.h - logs in to one member of a group and reads its state, without waiting.
+ * pg/groups/members/probe.h - logs in to one member and reads its state, without waiting.
  *
  * Each probe uses a new connection, because an old one survives a drain and a changed password.
  */
@@ -34,10 +34,11 @@ extern void mgrepl_member_probe_start(MgProbe *probe, const MgGroupDefinition *d
 
 /* Continues a running probe.  Returns true if it has filled *listing. */
 extern bool mgrepl_member_probe_advance(MgProbe *probe, const MgGroupDefinition *definition,
-								 MgGroupListing *listing);
+										MgGroupListing *listing);
 extern void mgrepl_member_probe_stop(MgProbe *probe);
 
 /* Records a result. */
-extern void mgrepl_member_probe_conclude(MgProbe *probe, MgGroupMemberState state, const char *error);
+extern void mgrepl_member_probe_conclude(MgProbe *probe, MgGroupMemberState state,
+										 const char *error);
 
 #endif							/* MGREPL_GROUPS_MEMBERS_PROBE_H */

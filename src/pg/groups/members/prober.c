@@ -117,8 +117,10 @@ redefine(Group *group, MgGroupDefinition *definition)
 static void
 copy_name(char *to, const char *name)
 {
-	name = pg_server_to_any(name, (int) strlen(name), PG_UTF8);
-	strlcpy(to, name, pg_encoding_mbcliplen(PG_UTF8, name, (int) strlen(name), NAMEDATALEN - 1) + 1);
+	const char *utf8 = pg_server_to_any(name, (int) strlen(name), PG_UTF8);
+	int			length = pg_encoding_mbcliplen(PG_UTF8, utf8, (int) strlen(utf8), NAMEDATALEN - 1);
+
+	strlcpy(to, utf8, length + 1);
 }
 
 void
@@ -298,7 +300,8 @@ step_probe(Group *group, MgProbe *probe)
 
 	if (probe->conn == NULL && is_due(probe))
 		mgrepl_member_probe_start(probe, group->definition);
-	if (probe->conn != NULL && mgrepl_member_probe_advance(probe, group->definition, &group->listing))
+	if (probe->conn != NULL &&
+		mgrepl_member_probe_advance(probe, group->definition, &group->listing))
 		group->has_listing = true;
 
 	/* A member that answers again may be ready soon, so sessions wait for the group once more. */
