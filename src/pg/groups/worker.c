@@ -237,15 +237,15 @@ run_job(Job *job)
 	job->due_us = mgrepl_now_us() + job->period_ms * INT64CONST(1000);
 }
 
-/* DROP DATABASE terminates this worker. */
+/* DROP DATABASE terminates this worker and the prober. */
 static void
 forget_if_terminated(int code, Datum arg)
 {
-	if (code != 0)
-	{
-		mgrepl_group_reports_forget();
-		mgrepl_checkpoint_forget();
-	}
+	if (code == 0)
+		return;
+	mgrepl_group_reports_forget();
+	mgrepl_group_members_forget(NIL);
+	mgrepl_checkpoint_forget();
 }
 
 static bool
@@ -345,13 +345,6 @@ list_groups_to_probe(void)
 	AbortCurrentTransaction();
 }
 
-static void
-forget_members_if_terminated(int code, Datum arg)
-{
-	if (code != 0)
-		mgrepl_group_members_forget(NIL);
-}
-
 void
 mgrepl_groups_prober_main(const MgWork *work)
 {
@@ -360,7 +353,7 @@ mgrepl_groups_prober_main(const MgWork *work)
 	bool		has_groups = true;
 
 	mgrepl_groups_worker_settings();
-	before_shmem_exit(forget_members_if_terminated, (Datum) 0);
+	before_shmem_exit(forget_if_terminated, (Datum) 0);
 	while (mgrepl_now_us() < turn_ends_us || !mgrepl_work_must_make_room())
 	{
 		if (mgrepl_now_us() >= due_us)

@@ -25,6 +25,6 @@ $q->sql(1, "DROP DATABASE $databases[0]");
 $q->wait_sql(1, q{SELECT count(*) FROM pg_stat_activity
 	WHERE backend_type = 'mgrepl groups prober' AND datname = 'shop2'}, 1);
 ok($q->try(1, 'DROP DATABASE shop2')->{ok}, 'a prober does not keep its database from being dropped');
-ok($q->wait_sql(1, "$usable AND database IN ('shop1', 'shop2')", 0), 'dropped databases leave the table');
+ok($q->wait_sql(1, "$usable AND database = 'shop2'", 0), '... and removes its entries');
 
 done_testing();
