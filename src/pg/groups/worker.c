@@ -301,25 +301,26 @@ mgrepl_groups_main(const MgWork *work)
 		pg_atomic_write_u64(&shared->dismissed, (uint64) work->args[0] << 32 | MyDatabaseId);
 }
 
-/* Returns false for a group that this database must not use.  The periodic jobs report why. */
+/* Returns false for a group that this database cannot use.  The periodic jobs report why. */
 static bool
-is_attached(const ForeignServer *server)
+try_to_watch(const ForeignServer *server)
 {
 	MemoryContext caller = CurrentMemoryContext;
-	volatile bool attached = true;
+	volatile bool is_watched = true;
 
 	PG_TRY();
 	{
 		mgrepl_history_check(server);
+		mgrepl_prober_watch(server);
 	}
 	PG_CATCH();
 	{
 		MemoryContextSwitchTo(caller);
 		FlushErrorState();
-		attached = false;
+		is_watched = false;
 	}
 	PG_END_TRY();
-	return attached;
+	return is_watched;
 }
 
 /* Tells the prober which groups the database has. */
@@ -334,14 +335,12 @@ list_groups_to_probe(void)
 	{
 		ForeignServer *server = GetForeignServerByName(lfirst(cell), true);
 
-		if (server == NULL || !is_attached(server))
-			continue;
-		mgrepl_prober_watch(server);
-		servers = lappend_oid(servers, server->serverid);
+		if (server != NULL && try_to_watch(server))
+			servers = lappend_oid(servers, server->serverid);
 	}
 	mgrepl_prober_keep(servers);
 
-	/* Nothing was written, and this cleans up after an error in is_attached(). */
+	/* Nothing was written, and this cleans up after an error in try_to_watch(). */
 	AbortCurrentTransaction();
 }
 
