@@ -141,17 +141,29 @@ rank_of(MgGroupHealth *health, const MgGroupAddress *address)
 	return RANK_EXCLUDED;
 }
 
-/* Is the member of an idle connection silent, and is there a better choice than to wait for it? */
+/* Would a new transaction fail at this member, even on an existing connection? */
+static bool
+is_not_ready(MgGroupHealth *health, const MgGroupAddress *address)
+{
+	const MgGroupMember *member = mgrepl_group_member_at(health, mgrepl_address_host(address),
+														 address->port);
+
+	return rank_of(health, address) == RANK_REFUSING && member->state == MG_GROUP_MEMBER_NOT_READY;
+}
+
+/* Is the member of an idle connection silent or not ready, and is there a better choice? */
 static bool
 must_leave_member(MgRemote *remote)
 {
 	uint32		version = mgrepl_group_members_version();
 	MgGroupHealth health;
+	bool		is_silent;
 
 	if (version == remote->table_version)
 		return false;
 	read_health(remote, &health);
-	if (rank_of(&health, &remote->member) != RANK_SILENT)
+	is_silent = rank_of(&health, &remote->member) == RANK_SILENT;
+	if (!is_silent && (remote->use >= 0 || !is_not_ready(&health, &remote->member)))
 	{
 		remote->table_version = version;
 		return false;
@@ -159,7 +171,7 @@ must_leave_member(MgRemote *remote)
 	for (int i = 0; i < remote->n_members; i++)
 		if (rank_of(&health, &remote->definition->addresses[i]) == RANK_GOOD)
 			return true;
-	return is_down(&health);
+	return is_silent && is_down(&health);
 }
 
 static void
