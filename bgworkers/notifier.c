@@ -379,6 +379,7 @@ mgrepl_notifier_main(Datum arg)
 		pause = mgrepl_wraparound_watch(pause);
 		pause = mgrepl_cron_watch(pause);
 		pause = mgrepl_groups_watch(pause);
+		mgrepl_budget_watch();
 		pause = mgrepl_home_watch(pause);
 		mgrepl_spare_watch();
 		pause = mgrepl_keeper_watch(pause);

@@ -118,6 +118,7 @@ _PG_init(void)
 	mgrepl_hooks_install_log();
 	mgrepl_drain_define();
 	mgrepl_hba_define();
+	mgrepl_budget_define();
 	mgrepl_map_define();
 	mgrepl_barrier_install();
 	mgrepl_checkpoint_define();

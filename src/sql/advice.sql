@@ -241,6 +241,41 @@ COMMENT ON FUNCTION mgrepl.group_member_advice() IS
 REVOKE ALL ON FUNCTION mgrepl.group_member_advice() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION mgrepl.group_member_advice() TO pg_monitor, mgrepl_admin;
 
+-- Compares the connections in use with the slots that remain without the largest member.  Sessions
+-- cannot use the reserve of pg/groups/members/reserve.c.  A member that is too full to be probed
+-- counts as completely used.  The view that this reads is defined later, hence PL/pgSQL.
+CREATE FUNCTION mgrepl.group_budget_advice() RETURNS TABLE (finding text, why text, remedy text)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+    RETURN QUERY
+    WITH member AS (
+        SELECT DISTINCT ON (m.database, m.group_name, coalesce(m.member, m.host || ':' || m.port))
+            m.database, m.group_name, coalesce(m.connections, m.max_connections) AS used,
+            m.reserved_connections AS reserved,
+            m.max_connections - m.reserved_connections - greatest(2, m.max_connections / 20)
+                AS slots
+        FROM mgrepl.stat_group_members m
+        WHERE m.state IN ('usable', 'full') AND m.max_connections IS NOT NULL
+    ), budget AS (
+        SELECT m.database, m.group_name, count(*) AS members, sum(m.used) AS used,
+            sum(m.slots) - max(m.slots) AS remaining, max(m.reserved) AS reserved
+        FROM member m GROUP BY 1, 2 HAVING count(*) > 1
+    )
+    SELECT format('group "%s" of database "%s" could not lose a member: it has %s connections, '
+            'and the other members have slots for %s', b.group_name, b.database, b.used,
+            b.remaining),
+        'after a failure or during a restart, sessions would wait for a slot, and could fail',
+        format('Use smaller connection pools, or set max_connections to at least %s in the group.',
+            ceil((b.used::numeric / (b.members - 1) + b.reserved + 2) / 0.95))
+    FROM budget b WHERE b.used > b.remaining;
+END
+$$;
+COMMENT ON FUNCTION mgrepl.group_budget_advice() IS
+'internal: the groups whose connections would not fit without one member';
+REVOKE ALL ON FUNCTION mgrepl.group_budget_advice() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION mgrepl.group_budget_advice() TO pg_monitor, mgrepl_admin;
+
 -- Each row of the list is a question that an operator would ask too late.
 CREATE VIEW mgrepl.advice AS
     WITH fact AS MATERIALIZED (
@@ -375,6 +410,8 @@ CREATE VIEW mgrepl.advice AS
     FROM mgrepl.status s WHERE s.name = 'quorum' AND s.value = 'members' AND (SELECT count(*) FROM mgrepl.member_health) > 1
     UNION ALL
     SELECT (SELECT m.name FROM mgrepl.members m WHERE m.is_self), g.finding, g.why, g.remedy FROM mgrepl.group_member_advice() g
+    UNION ALL
+    SELECT (SELECT m.name FROM mgrepl.members m WHERE m.is_self), g.finding, g.why, g.remedy FROM mgrepl.group_budget_advice() g
     UNION ALL
     SELECT min(c.node) FILTER (WHERE c.state <> 'off'), 'it is the only node that archives WAL',
         'commits made while it is down or being rebuilt can be missing from the archive',

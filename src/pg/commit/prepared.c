@@ -12,7 +12,8 @@
  *
  * Nor can one wait for room: what would make some is behind it in the order, on all
  * nodes.  So there are more places than sessions are let in for, for those that prepare
- * at the same moment.  If that is not enough, no node has room, and it is set aside.
+ * at the same moment (prepared_room.h).  If that is not enough, no node has room, and it is
+ * set aside.
  *
  * Definitions.  What PREPARE has reserved is free behind it: other statements are run
  * beside what is prepared, on all nodes, and PostgreSQL's locks keep them apart.  But none
@@ -48,6 +49,7 @@
 #include "core/buf.h"
 #include "pg/commit/prepare_setting.h"
 #include "pg/commit/prepared.h"
+#include "pg/commit/prepared_room.h"
 #include "pg/conflict/make_way.h"
 #include "pg/conflict/prepared_advisory.h"
 #include "pg/ddl/lock.h"
@@ -205,6 +207,7 @@ mgrepl_prepared_capture(void)
 	if (!mgrepl_xact()->preparing)
 		return false;
 	require_possible();
+	mgrepl_prepared_room_await(wanted);
 	catch_up(wanted, false);
 	mgrepl_table_counts_capture();
 	mgrepl_prepared_advisory_capture(mgrepl_held_advisory_locks());
@@ -223,12 +226,7 @@ mgrepl_prepared_require_free(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_OBJECT),
 				 errmsg("transaction identifier \"%s\" is already in use", wanted)));
-	if (found.all >= max_prepared_xacts - MaxConnections)
-		ereport(ERROR,
-				(errcode(ERRCODE_OUT_OF_MEMORY),
-				 errmsg("maximum number of prepared transactions reached"),
-				 errhint("Finish unneeded transactions shown in pg_prepared_xacts, or increase max_prepared_transactions (currently %d, of which max_connections are reserved) on all nodes.",
-						 max_prepared_xacts)));
+	mgrepl_prepared_room_require(found.all);
 }
 
 bool

@@ -10,6 +10,7 @@
 #include "pg/capture/unsent_locks.h"
 #include "pg/commit/mark.h"
 #include "pg/commit/prepared.h"
+#include "pg/commit/prepared_room.h"
 #include "pg/commit/token.h"
 #include "pg/commit/xact_end.h"
 #include "pg/config/entries.h"
@@ -64,6 +65,7 @@ static const XactEndCallback callbacks[] = {
 	{ANY_END,.reset = mgrepl_unsent_forget},
 	{COMMIT_OR_ABORT,.reset = mgrepl_serializable_forget},
 	{COMMIT_OR_ABORT,.reset = mgrepl_prepared_forget},
+	{ANY_END,.reset = mgrepl_prepared_room_release},
 	{COMMIT_OR_ABORT,.reset = mgrepl_token_xact_end},
 	{MG_XACT_COMMIT,.reset = mgrepl_sync_wait_follow_mode},
 	{ANY_END,.reset = mgrepl_space_release},

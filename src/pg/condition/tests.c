@@ -24,7 +24,7 @@
 bool
 mgrepl_test_connections_full(void)
 {
-	return !MgHasFreeConnection();
+	return !MgHasFreeConnections(1);
 }
 
 bool

@@ -22,9 +22,12 @@
 #include "pg/commit/token.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/groups/atomic.h"
+#include "pg/groups/budget.h"
 #include "pg/groups/link.h"
 #include "pg/lock/held_locks.h"
 #include "pg/lock/serializable.h"
+#include "pg/node/prepared_list.h"
+#include "pg/node/shmem.h"
 #include "pg/submit/durability.h"
 #include "pg/submit/retry_effects.h"
 #include "pg/util/compat.h"
@@ -35,6 +38,9 @@
 
 #define FINISH_MS	10000
 #define IN_TURN_MS	1000
+
+/* For the whole query cluster; see may_prepare_in_parallel(). */
+#define PARALLEL_MAX	(MG_PREPARED_SPARE * 3 / 4)
 
 typedef struct Part
 {
@@ -47,6 +53,9 @@ typedef struct Part
 static List *parts = NIL;
 static bool is_submitted = false;
 static bool has_advisory_locks = false;
+
+/* This session counts in mgrepl_shared->parallel_prepares. */
+static bool prepares_in_parallel = false;
 
 static void
 send_command(const Part *part, const char *command)
@@ -68,8 +77,41 @@ wrote_here(void)
 }
 
 static void
+end_parallel_prepare(void)
+{
+	if (prepares_in_parallel)
+		(void) pg_atomic_fetch_sub_u32(&mgrepl_shared->parallel_prepares, 1);
+	prepares_in_parallel = false;
+}
+
+/*
+ * PREPARE waits if its group has no room.  Two groups could thus fill up with transactions that
+ * each wait for the other group.  To prevent that, too few transactions to fill a group may prepare
+ * in parallel.  All others prepare in one group after another, in the order of their names.
+ */
+static bool
+may_prepare_in_parallel(void)
+{
+	uint32		n_nodes = *(volatile uint32 *) &mgrepl_shared->n_members;
+
+	prepares_in_parallel = true;
+	if (pg_atomic_fetch_add_u32(&mgrepl_shared->parallel_prepares, 1) >=
+		PARALLEL_MAX / Max(n_nodes, 1))
+		end_parallel_prepare();
+	return prepares_in_parallel;
+}
+
+static int
+compare_groups(const ListCell *a, const ListCell *b)
+{
+	return strcmp(NameStr(((MgLink *) lfirst(a))->remote->group),
+				  NameStr(((MgLink *) lfirst(b))->remote->group));
+}
+
+static void
 prepare_in(List *writers)
 {
+	bool		in_order = list_length(writers) > 1 && !may_prepare_in_parallel();
 	char	   *token = TextDatumGetCString(DirectFunctionCall1(mgrepl_commit_token, 0));
 	const char *node = mgrepl_remote_own_name();
 	ListCell   *cell;
@@ -79,6 +121,8 @@ prepare_in(List *writers)
 	has_advisory_locks = mgrepl_held_advisory_locks() != NIL;
 	if (mgrepl_durability < MG_DURABILITY_MAJORITY)
 		mgrepl_set_local("mgrepl.durability", "majority");
+	if (in_order)
+		list_sort(writers, compare_groups);
 	foreach(cell, writers)
 	{
 		MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
@@ -92,11 +136,16 @@ prepare_in(List *writers)
 		parts = lappend(parts, part);
 		MemoryContextSwitchTo(caller);
 		send_command(part, "PREPARE TRANSACTION");
+
+		/* After a failure, the loops below raise its error. */
+		if (in_order && PQresultStatus(mgrepl_remote_wait(part->remote, 0)) != PGRES_COMMAND_OK)
+			break;
 	}
 
 	/* All must answer first: a PREPARE that is canceled can still take effect later. */
 	foreach(cell, parts)
 		(void) mgrepl_remote_wait(((Part *) lfirst(cell))->remote, 0);
+	end_parallel_prepare();
 	foreach(cell, parts)
 	{
 		MgRemote   *remote = ((Part *) lfirst(cell))->remote;
@@ -234,7 +283,35 @@ after_commit(void)
 		QueryCancelPending = false;
 	}
 	mgrepl_links_end(true);
+	mgrepl_budget_end_transaction(true);
 	RESUME_INTERRUPTS();
+}
+
+static bool
+has_unfinished_part(void)
+{
+	ListCell   *cell;
+
+	foreach(cell, parts)
+		if (!((Part *) lfirst(cell))->is_finished)
+			return true;
+	return false;
+}
+
+static void
+after_abort(void)
+{
+	end_parallel_prepare();
+	mgrepl_links_end(false);
+
+	/* The cluster may still commit a transaction that was submitted. */
+	if (!is_submitted)
+	{
+		finish_parts("ROLLBACK PREPARED", false, FINISH_MS);
+		list_free_deep(parts);
+		parts = NIL;
+	}
+	mgrepl_budget_end_transaction(!has_unfinished_part());
 }
 
 static void
@@ -267,12 +344,7 @@ at_step(MgCommitStep step)
 			after_commit();
 			break;
 		case MG_STEP_ABORTED:
-			mgrepl_links_end(false);
-			if (is_submitted)
-				break;			/* the cluster may still commit it */
-			finish_parts("ROLLBACK PREPARED", false, FINISH_MS);
-			list_free_deep(parts);
-			parts = NIL;
+			after_abort();
 			break;
 	}
 }

@@ -38,7 +38,7 @@ typedef enum Rank
 	RANK_EXCLUDED
 } Rank;
 
-static List *remotes = NIL;
+List	   *mgrepl_remotes = NIL;
 
 static int64
 now_ms(void)
@@ -54,7 +54,7 @@ mgrepl_remote(Oid server, int use)
 	ListCell   *cell;
 	const char *settings;
 
-	foreach(cell, remotes)
+	foreach(cell, mgrepl_remotes)
 	{
 		remote = lfirst(cell);
 		if (remote->server == server && remote->use == use)
@@ -67,7 +67,7 @@ mgrepl_remote(Oid server, int use)
 	remote = palloc(sizeof(MgRemote));
 	*remote = (MgRemote) {.server = server, .use = use, .n_members = 1};
 	remote->session_settings = use == MG_REMOTE_SESSION ? settings : NULL;
-	remotes = lappend(remotes, remote);
+	mgrepl_remotes = lappend(mgrepl_remotes, remote);
 	MemoryContextSwitchTo(caller);
 	return remote;
 }
@@ -238,11 +238,15 @@ try_member(MgRemote *remote, int number, int64 limit_ms)
 	if (!mgrepl_remote_attempt(remote, Min(deadline_ms, limit_ms)))
 		mgrepl_remote_close(remote, "The member does not answer.");
 	else if (PQsetnonblocking(remote->attempt, true) != 0)
+	{
+		remote->is_full |= strstr(PQerrorMessage(remote->attempt), " 53300: ") != NULL;
 		mgrepl_remote_close(remote, PQerrorMessage(remote->attempt));
+	}
 	else
 	{
 		remote->conn = remote->attempt;
 		remote->attempt = NULL;
+		(void) PQsetErrorVerbosity(remote->conn, PQERRORS_DEFAULT);
 		(void) PQsetNoticeReceiver(remote->conn, relay_warning, remote);
 		remote->is_verified = verify_member(remote, Min(now_ms() + MG_CONNECT_MS, limit_ms));
 	}
@@ -285,6 +289,7 @@ mgrepl_remote_connect(MgRemote *remote, int patience_ms)
 	limit_ms = mgrepl_remote_deadline(0);
 	until_ms = remote->use < 0 && remote->n_members > 1 ? Min(now_ms() + patience_ms, limit_ms) : 0;
 	mgrepl_remote_close(remote, "No member answers in time.");
+	remote->is_full = false;
 	read_health(remote, &health);
 
 	/* A job that visits every member leaves it to the prober to find out that one is back. */
@@ -292,6 +297,10 @@ mgrepl_remote_connect(MgRemote *remote, int patience_ms)
 	while (!try_members(remote, &health, worst, limit_ms))
 	{
 		if (is_down(&health) || now_ms() >= until_ms || InterruptPending)
+			return false;
+
+		/* Sessions wait for a slot in budget.c, except in the second phase of a commit. */
+		if (remote->is_full && InterruptHoldoffCount == 0)
 			return false;
 		mgrepl_sleep(PAUSE_MS, MG_WAIT_ANSWER);
 		read_health(remote, &health);
@@ -301,12 +310,18 @@ mgrepl_remote_connect(MgRemote *remote, int patience_ms)
 }
 
 void
+mgrepl_remote_raise_unconnected(MgRemote *remote)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION),
+			 errmsg("could not connect to node group \"%s\"", NameStr(remote->group)),
+			 errdetail_internal("%s", remote->failure),
+			 mgrepl_remote_errfinal(remote)));
+}
+
+void
 mgrepl_remote_require(MgRemote *remote, int patience_ms)
 {
 	if (!mgrepl_remote_connect(remote, patience_ms))
-		ereport(ERROR,
-				(errcode(ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION),
-				 errmsg("could not connect to node group \"%s\"", NameStr(remote->group)),
-				 errdetail_internal("%s", remote->failure),
-				 mgrepl_remote_errfinal(remote)));
+		mgrepl_remote_raise_unconnected(remote);
 }

@@ -11,6 +11,7 @@
 #include "miscadmin.h"
 #include "utils/memutils.h"
 
+#include "pg/groups/budget.h"
 #include "pg/groups/link.h"
 #include "pg/shortcut/unlocked.h"
 #include "pg/util/guc.h"
@@ -123,7 +124,8 @@ prepare_start(MgLink *link)
 					 errhint("Restrict it to one shard key, or use REPEATABLE READ.")));
 	mgrepl_unlocked_stop();
 	mgrepl_remote_configure(link->remote);
-	mgrepl_remote_require(link->remote, FAILOVER_MS);
+	if (!mgrepl_budget_connect(link->remote, FAILOVER_MS))
+		mgrepl_remote_raise_unconnected(link->remote);
 	return psprintf("START TRANSACTION%s;",
 					IsolationIsSerializable() ? " ISOLATION LEVEL SERIALIZABLE" :
 					IsolationUsesXactSnapshot() ? " ISOLATION LEVEL REPEATABLE READ" : "");
@@ -186,7 +188,7 @@ mgrepl_link_receive(MgLink *link)
 
 	/* A statement that has crashed one member would crash the others too. */
 	while (mgrepl_remote_wait(remote, 0) == NULL && !remote->may_have_crashed && repeats-- > 0 &&
-		   mgrepl_remote_connect(remote, FAILOVER_MS))
+		   mgrepl_budget_connect(remote, FAILOVER_MS))
 		mgrepl_remote_send(remote, link->message.data);
 	link->receiver = NULL;
 	mgrepl_remote_check(remote);

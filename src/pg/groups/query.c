@@ -77,6 +77,7 @@ mgrepl_group_query(const char *group, const char *sql, bool writes)
 static bool
 run_apart(MgRemote *remote, const char *sql, int timeout_ms, List **rows)
 {
+	mgrepl_atomic_install();	/* its callback also closes idle connections */
 	mgrepl_remote_send(remote, sql);
 	PG_TRY();
 	{

@@ -265,6 +265,7 @@ mgrepl_remote_wait(MgRemote *remote, int timeout_ms)
 	int64		deadline_ms = mgrepl_remote_deadline(timeout_ms);
 	bool		reacts = true;
 
+	remote->idle_since_us = 0;
 	while (remote->conn != NULL)
 	{
 		PGconn	   *conn = remote->conn;

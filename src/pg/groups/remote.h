@@ -37,7 +37,12 @@ typedef struct MgRemote
 	PGresult   *result;			/* the same */
 	char		failure[512];	/* why there is no connection */
 	bool		may_have_crashed;	/* the connection broke while the last command ran */
+	bool		is_full;		/* the last connection failed because a member had no free slot */
+	int64		idle_since_us;	/* 0 if the current transaction has used it (budget.c) */
 } MgRemote;
+
+/* All of this process */
+extern List *mgrepl_remotes;
 
 /* Never freed.  Configure it before each transaction, which reads catalogs and can fail. */
 extern MgRemote *mgrepl_remote(Oid server, int use);
@@ -83,6 +88,7 @@ extern bool mgrepl_remote_failed_with(const PGresult *result, const char *sqlsta
 /* These raise the error of the last wait, if it has one, and that of a failed connection. */
 extern void mgrepl_remote_check(MgRemote *remote);
 extern void mgrepl_remote_require(MgRemote *remote, int patience_ms);
+extern void mgrepl_remote_raise_unconnected(MgRemote *remote);
 
 /* For connect.c.  Deadlines are in milliseconds of the monotonic clock. */
 

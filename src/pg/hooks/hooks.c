@@ -143,6 +143,7 @@ on_client_authentication(Port *port, int status)
 	if (status == STATUS_OK)
 	{
 		mgrepl_drain_start_session(port->user_name);
+		mgrepl_link_reserve_start_session(port);
 		mgrepl_walsender_start_session(port);
 		mgrepl_home_gate_start_session();
 	}

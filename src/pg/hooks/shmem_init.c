@@ -85,6 +85,7 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(add_size(add_size(shared_size(), recent_size()), mgrepl_sequence_shmem_size()));
 	RequestAddinShmemSpace(mgrepl_counters_shmem_size());
 	RequestAddinShmemSpace(mgrepl_token_shmem_size());
+	RequestAddinShmemSpace(mgrepl_budget_shmem_size());
 	RequestAddinShmemSpace(mgrepl_deadlock_shmem_size());
 	RequestAddinShmemSpace(mgrepl_groups_worker_shmem_size());
 	RequestAddinShmemSpace(mgrepl_history_shmem_size());
@@ -138,6 +139,10 @@ mgrepl_shmem_startup(void)
 		s->resolver_procno = -1;
 		pg_atomic_init_u64(&s->missed_statements, 0);
 		s->n_slots = MaxBackends;
+		pg_atomic_init_u64(&s->link_refusal_log_us, 0);
+		pg_atomic_init_u32(&s->links, 0);
+		pg_atomic_init_u32(&s->group_prepares, 0);
+		pg_atomic_init_u32(&s->parallel_prepares, 0);
 		s->submit_cap = ring_capacity();
 		SpinLockInit(&s->submit_mutex);
 		SpinLockInit(&s->monitor.mutex);
@@ -254,6 +259,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_sequence_shmem_init();
 	mgrepl_work_shmem_init();
 	mgrepl_token_shmem_init();
+	mgrepl_budget_shmem_init();
 	mgrepl_deadlock_shmem_init();
 	mgrepl_groups_worker_shmem_init();
 	mgrepl_history_shmem_init();

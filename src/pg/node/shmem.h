@@ -548,6 +548,12 @@ typedef struct MgShared
 
 	pg_atomic_uint64 out_of_memory_us;	/* when a worker last lacked memory [atomic] */
 
+	/* node groups [atomic] */
+	pg_atomic_uint64 link_refusal_log_us;	/* when to log a refusal again (reserve.c) */
+	pg_atomic_uint32 links;		/* connections of query nodes' sessions (reserve.c) */
+	pg_atomic_uint32 group_prepares;	/* admitted, but not prepared yet (prepared_room.c) */
+	pg_atomic_uint32 parallel_prepares; /* sessions that prepare in all groups at once (atomic.c) */
+
 #ifdef USE_ASSERT_CHECKING
 	MgDebugStop debug[MG_POINT_COUNT];
 #endif

@@ -311,11 +311,13 @@ MgReindexIndex(Oid index)
 #define MgLocalBackendStatus(i)	pgstat_fetch_stat_local_beentry(i)
 #endif
 
-/* ---- drain.c: could a role without privileges connect? ---- */
+/* ---- could a role without privileges open n more connections? ---- */
 #if PG_VERSION_NUM >= 160000
-#define MgHasFreeConnection()	HaveNFreeProcs(SuperuserReservedConnections + ReservedConnections + 1, &(int) {0})
+#define MgReservedConnections	(SuperuserReservedConnections + ReservedConnections)
+#define MgHasFreeConnections(n)	HaveNFreeProcs(MgReservedConnections + (n), &(int) {0})
 #else
-#define MgHasFreeConnection()	HaveNFreeProcs(ReservedBackends + 1)
+#define MgReservedConnections	ReservedBackends
+#define MgHasFreeConnections(n)	HaveNFreeProcs(MgReservedConnections + (n))
 #endif
 
 /* ---- table_counts.c: whose counts these are ---- */

@@ -59,6 +59,7 @@ mgrepl_login_start(const MgGroupDefinition *definition, const MgGroupAddress *ad
 	char		settings[4096] = SETTINGS;
 	char		name[2 * NAMEDATALEN] = "mgrepl_groups";	/* a drain spares this prefix */
 	int			n = 3;
+	PGconn	   *conn;
 	ListCell   *cell;
 
 	foreach(cell, definition->options)
@@ -103,5 +104,9 @@ mgrepl_login_start(const MgGroupDefinition *definition, const MgGroupAddress *ad
 	keywords[n] = "target_session_attrs";
 	values[n] = kind == MG_LOGIN_PROBE ? "any" : "read-write";
 	mg_user_files_choose();
-	return PQconnectStartParams(keywords, values, false);
+	conn = PQconnectStartParams(keywords, values, false);
+
+	/* Only the verbose message of a failed login has its SQLSTATE. */
+	(void) PQsetErrorVerbosity(conn, PQERRORS_VERBOSE);
+	return conn;
 }
