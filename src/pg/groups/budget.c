@@ -1,10 +1,10 @@
 /*
  * pg/groups/budget.c - see budget.h.
  *
- * Only the session itself closes its connections, and only at the end of a local transaction, so
- * that cannot race with a statement or a commit.  A session that waits for its client has no such
- * moment.  It therefore publishes when it has to close a connection, and then receives a catchup
- * interrupt, for which PostgreSQL runs an empty transaction.
+ * Only the session itself closes its connections, at the end of a local transaction or while it
+ * waits for a slot, so that cannot race with a statement or a commit.  A session that waits for its
+ * client has no such moment.  It therefore publishes when it has to close a connection, and then
+ * receives a catchup interrupt, for which PostgreSQL runs an empty transaction.
  *
  * The group's idle_session_timeout was rejected.  It logs each closure, and can end a connection
  * between the two phases of a commit, or while a statement is on its way.
@@ -53,6 +53,9 @@ typedef struct Shared
 
 static Shared *shared = NULL;
 static int	idle_timeout_ms = 10000;
+
+/* The last transaction has left nothing in the groups that needs its connections. */
+static bool may_close_unused = false;
 
 void
 mgrepl_budget_define(void)
@@ -124,6 +127,7 @@ mgrepl_budget_end_transaction(bool may_close)
 	/* A procedure can keep state in a group between its transactions, such as a move's cursor. */
 	if (ActivePortal != NULL)
 		may_close = false;
+	may_close_unused = may_close;
 	foreach(cell, mgrepl_remotes)
 	{
 		MgRemote   *remote = lfirst(cell);
@@ -195,6 +199,29 @@ report_shortage(void)
 }
 
 /*
+ * Closes the connections that the current transaction has not used.  Otherwise two groups could
+ * fill up with the idle connections of sessions that each wait for the other group.
+ */
+static void
+close_unused(void)
+{
+	int64		now_us = mgrepl_now_us();
+	ListCell   *cell;
+
+	if (!may_close_unused)
+		return;
+	foreach(cell, mgrepl_remotes)
+	{
+		MgRemote   *remote = lfirst(cell);
+
+		/* A connection whose first result is pending still has its old idle_since_us. */
+		if (PQtransactionStatus(remote->conn) == PQTRANS_IDLE && remote->idle_since_us != 0 &&
+			now_us >= remote->idle_since_us + MS(SHORTAGE_IDLE_MS))
+			mgrepl_remote_close(remote, "The connection was idle.");
+	}
+}
+
+/*
  * A refused attempt occupies a slot while it authenticates.  If all waiting sessions retried on
  * their own, they would use up the group's reserve.  So they take turns, and a success passes the
  * turn on at once.
@@ -209,6 +236,7 @@ await_slot(MgRemote *remote, int patience_ms)
 	while (!mgrepl_deadline_passed(deadline_us))
 	{
 		report_shortage();
+		close_unused();
 		mgrepl_wait_latch(mgrepl_deadline(POLL_MS), MG_WAIT_ANSWER, MG_WAIT_YIELDS);
 		if (!take_turn(retry_us, RETRY_MS))
 			continue;

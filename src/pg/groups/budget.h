@@ -2,7 +2,7 @@
  * pg/groups/budget.h - shares the connection slots of the groups among a query node's sessions.
  *
  * A client's session closes each connection that it has not used for mgrepl.group_idle_timeout.
- * If all members of a group are full, a session waits for a slot, and the node's other sessions
+ * If all members of a group are full, a session waits for a slot, and all sessions of the node
  * give up their idle connections early.  Background workers keep their connections.
  *
  * pg/groups/members/reserve.h and pg/commit/prepared_room.h have the group's side of the budget.

@@ -109,10 +109,14 @@ is($q->try(1, q{SELECT mgrepl.group_query_apart('a', 'SELECT 1', false)})->{err}
 	'', 'sessions leave slots for the work of mgrepl');
 
 my $waits = 'SELECT wait_event_type FROM pg_stat_activity WHERE pid = ' . $client->pid;
+$pid = $client->run(
+	'BEGIN; SET mgrepl.group_idle_timeout = 0;' . backend_in('b') . '; COMMIT; BEGIN')->{out};
 $client->start(backend_in('a'));
+ok($gb->wait_sql(1, $others . $pid, 0), 'a waiting session closes its own idle connections');
 $q->wait_sql(1, $waits, 'Extension');
 $q->sql(1, 'SELECT pg_cancel_backend(' . $client->pid . ')');
 is($client->finish->{sqlstate}, '57014', 'the wait can be canceled');
+$client->run('ROLLBACK');
 
 $client->start(backend_in('a'));
 $q->wait_sql(1, $waits, 'Extension');
