@@ -18,19 +18,23 @@
 #include "utils/acl.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/resowner.h"
 #include "utils/rls.h"
 
 #include "pg/groups/remote.h"
 #include "pg/node/final_error.h"
 #include "pg/util/clock.h"
+#include "pg/util/compat.h"
 #include "pg/util/waits.h"
 
 #define SILENCE_MS		4000
 #define INTERRUPTED_MS	2000
 #define SUSPECT_MS		1000
 #define CLEANUP_MS		100
+#define WAIT_SETS_MAX	32		/* each takes a file descriptor */
 
+static int	n_wait_sets = 0;
 static int	group_timeout_ms = 0;
 static int64 limit_ms = PG_INT64_MAX;
 
@@ -69,12 +73,56 @@ mgrepl_remote_deadline(int timeout_ms)
 	return timeout_ms > 0 ? Min(deadline_ms, now + timeout_ms) : deadline_ms;
 }
 
+/* Returns a set that waits for input from the connection, the latch and the postmaster's death. */
+static WaitEventSet *
+make_wait_set(PGconn *conn)
+{
+	WaitEventSet *set = MgCreateWaitEventSet(3);
+
+	PG_TRY();
+	{
+		AddWaitEventToSet(set, WL_LATCH_SET, PGINVALID_SOCKET, MyLatch, NULL);
+		AddWaitEventToSet(set, WL_EXIT_ON_PM_DEATH, PGINVALID_SOCKET, NULL, NULL);
+		AddWaitEventToSet(set, WL_SOCKET_READABLE, PQsocket(conn), NULL, NULL);
+	}
+	PG_CATCH();
+	{
+		FreeWaitEventSet(set);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	return set;
+}
+
 /*
- * WaitLatchOrSocket(), but it returns 0 if it lacks memory.  After COMMIT was sent, that error
+ * WaitLatchOrSocket(), which makes and frees a wait set with five system calls each time.  The
+ * usual wait for an answer keeps its set instead, until the connection is closed.
+ */
+static int
+wait_once(MgRemote *remote, PGconn *conn, int events, long timeout_ms)
+{
+	bool		is_usual = conn == remote->conn &&
+		events == (WL_SOCKET_READABLE | WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH);
+	WaitEvent	event;
+
+	if (is_usual && remote->answers == NULL && n_wait_sets < WAIT_SETS_MAX)
+	{
+		remote->answers = make_wait_set(conn);
+		n_wait_sets++;
+	}
+	if (!is_usual || remote->answers == NULL)
+		return WaitLatchOrSocket(MyLatch, events, PQsocket(conn), timeout_ms, MgWaitEvent(ANSWER));
+	if (WaitEventSetWait(remote->answers, timeout_ms, &event, 1, MgWaitEvent(ANSWER)) == 0)
+		return WL_TIMEOUT;
+	return (int) event.events;
+}
+
+/*
+ * The same, but it returns 0 if it lacks memory.  After COMMIT was sent, that error
  * would tell the client of a rollback, or would cause a PANIC.
  */
 static int
-wait_for_socket(PGconn *conn, int events, long timeout_ms)
+wait_for_socket(MgRemote *remote, PGconn *conn, int events, long timeout_ms)
 {
 	ResourceOwner owner = CurrentResourceOwner;
 	MemoryContext caller = CurrentMemoryContext;
@@ -85,7 +133,7 @@ wait_for_socket(PGconn *conn, int events, long timeout_ms)
 	CurrentResourceOwner = NULL;
 	PG_TRY();
 	{
-		ready = WaitLatchOrSocket(MyLatch, events, PQsocket(conn), timeout_ms, MgWaitEvent(ANSWER));
+		ready = wait_once(remote, conn, events, timeout_ms);
 	}
 	PG_CATCH();
 	{
@@ -103,7 +151,7 @@ wait_for_socket(PGconn *conn, int events, long timeout_ms)
 
 /* Returns false at the earlier of the two times.  A held interrupt brings *deadline_ms forward. */
 static bool
-await_socket(PGconn *conn, int events, int64 until_ms, int64 *deadline_ms)
+await_socket(MgRemote *remote, PGconn *conn, int events, int64 until_ms, int64 *deadline_ms)
 {
 	/* A second exit would skip the rest of the rollback that the first has begun. */
 	int			death = proc_exit_inprogress ? WL_POSTMASTER_DEATH : WL_EXIT_ON_PM_DEATH;
@@ -117,7 +165,8 @@ await_socket(PGconn *conn, int events, int64 until_ms, int64 *deadline_ms)
 		if (QueryCancelPending || ProcDiePending)
 			*deadline_ms = Min(*deadline_ms, now_ms() + INTERRUPTED_MS);
 		left_ms = Min(until_ms, *deadline_ms) - now_ms();
-		ready = wait_for_socket(conn, events | WL_LATCH_SET | WL_TIMEOUT | death, Max(left_ms, 0));
+		ready = wait_for_socket(remote, conn, events | WL_LATCH_SET | WL_TIMEOUT | death,
+								Max(left_ms, 0));
 		if (ready & events)
 			return true;
 		ResetLatch(MyLatch);
@@ -157,7 +206,7 @@ mgrepl_remote_attempt(MgRemote *remote, int64 deadline_ms)
 		int			event = status == PGRES_POLLING_READING ?
 			WL_SOCKET_READABLE : WL_SOCKET_WRITEABLE;
 
-		if (await_socket(remote->attempt, event, suspect_ms, &deadline_ms))
+		if (await_socket(remote, remote->attempt, event, suspect_ms, &deadline_ms))
 			status = PQconnectPoll(remote->attempt);
 		else if (now_ms() >= deadline_ms)
 			return false;
@@ -186,6 +235,12 @@ mgrepl_remote_close(MgRemote *remote, const char *why)
 	int			len = pg_mbcliplen(why, (int) strcspn(why, "\n"), sizeof(remote->failure) - 1);
 
 	strlcpy(remote->failure, why, len + 1);
+	if (remote->answers != NULL)
+	{
+		FreeWaitEventSet(remote->answers);
+		remote->answers = NULL;
+		n_wait_sets--;
+	}
 	PQclear(remote->result);
 	PQfinish(remote->conn);
 	end_attempt(remote);
@@ -285,7 +340,8 @@ mgrepl_remote_wait(MgRemote *remote, int timeout_ms)
 				leave_member(remote, PQresultErrorMessage(next));
 			}
 		}
-		else if (await_socket(conn, events, now_ms() + (reacts ? SILENCE_MS : 0), &deadline_ms))
+		else if (await_socket(remote, conn, events, now_ms() + (reacts ? SILENCE_MS : 0),
+							  &deadline_ms))
 		{
 			reacts = true;
 			remote->may_have_crashed = !PQconsumeInput(conn);

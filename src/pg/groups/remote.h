@@ -11,6 +11,7 @@
 
 #include "libpq-fe.h"
 #include "nodes/pg_list.h"
+#include "storage/latch.h"
 
 #include "pg/groups/history.h"
 #include "pg/groups/members/login.h"
@@ -33,6 +34,7 @@ typedef struct MgRemote
 	bool		is_verified;	/* the member is known to belong to the group */
 	uint32		table_version;	/* when the shared table last approved of the member */
 	PGconn	   *conn;			/* or NULL */
+	WaitEventSet *answers;		/* waits until "conn" is readable; or NULL */
 	PGconn	   *attempt;		/* kept here because an interrupt would leak it */
 	PGresult   *result;			/* the same */
 	char		failure[512];	/* why there is no connection */
