@@ -1,6 +1,6 @@
 # test/bench/groups.pl - CPU time and data of each node, with and without node groups.
 #
-# bench.pl calls it, if BENCH_FILTER matches "groups" or "groups bulk".
+# bench.pl calls it, if BENCH_FILTER matches "groups", "groups bulk" or "routing".
 #
 # All servers share one machine, so
 # throughput says nothing about sharding.  Instead, each layout gets the same transactions at the
@@ -20,7 +20,7 @@ my $nodes     = $ENV{BENCH_GROUP_NODES} || 3;
 my $customers = ($ENV{BENCH_ROWS} || 40_000) / 2;
 my $clients   = 8;
 my $warm_up_s = 1.5;
-my %target    = (cpu => 0.45, data => 0.3);
+my %target    = (cpu => 0.45, data => 0.3, routing => 0.8);
 
 sub lines_of
 {
@@ -277,11 +277,59 @@ sub measure_bulk
 	return;
 }
 
+# The query node's CPU time for a transaction on one key, against that of the node that runs it unsharded.
+sub measure_routing
+{
+	my ($work) = @_;
+	my @clusters = ((map { groups_cluster("routing$_") } qw(whole query)), map { make_group("routing$_") } 1, 2);
+	my @layouts  = (make_layout($work, $clusters[0]), make_layout($work, @clusters[ 1 .. 3 ]));
+
+	query($_->{front}[0], 'CREATE TABLE entry (customer int, id bigint, amount int, PRIMARY KEY (customer, id))')
+	  for @layouts;
+	query($layouts[1]{front}[0], q{SELECT mgrepl.shard_table('entry', 'customer')});
+	append("$work/routing.sql", <<"SQL");
+\\set customer random(1, $customers)
+\\set id random(1, 1000000000000000)
+BEGIN;
+UPDATE account SET balance = balance + 1 WHERE customer = :customer AND kind = 1;
+INSERT INTO entry VALUES (:customer, :id, 1);
+COMMIT;
+SQL
+	for my $protocol (qw(prepared extended))
+	{
+		my @cases = map { +{ %$_, name => 'routing', file => "$work/routing.sql", rate => $rate, protocol => $protocol } }
+		  @layouts;
+		my @results;
+
+		for (1 .. $rounds)
+		{
+			my ($whole, $sharded) = map { groups_round($work, $_) } @cases;
+			push @results, { %$sharded, whole_us => $whole->{data_us}, ratio => $sharded->{query_us} / $whole->{data_us} };
+		}
+		@results = sort { $a->{ratio} <=> $b->{ratio} } @results;
+		my $median = $results[ $#results / 2 ];
+		my @verdict = (target => "ratio <= $target{routing}", met => $median->{ratio} <= $target{routing} ? 'yes' : 'no');
+
+		print json(
+			figure       => 'groups_routing',
+			protocol     => $protocol,
+			ratio        => sprintf('%.2f', $median->{ratio}),
+			ratio_low    => sprintf('%.2f', $results[0]{ratio}),
+			ratio_high   => sprintf('%.2f', $results[-1]{ratio}),
+			unsharded_us => sprintf('%.0f', $median->{whole_us}),
+			(map { $_ => sprintf '%.0f', $median->{$_} } qw(query_us data_us tps)),
+			$protocol eq 'prepared' ? @verdict : ());
+	}
+	stop(reverse @$_) for @clusters;
+	return;
+}
+
 sub measure_groups
 {
 	my ($work) = @_;
 
 	measure_bulk($work) if 'groups bulk' =~ ($ENV{BENCH_FILTER} || '.');
+	measure_routing($work) if 'routing' =~ ($ENV{BENCH_FILTER} || '.');
 	return if 'groups' !~ ($ENV{BENCH_FILTER} || '.');
 	my ($whole, $query) = map { groups_cluster($_) } qw(unsharded query);
 	my @groups = map { make_group("group$_") } 1 .. 4;
