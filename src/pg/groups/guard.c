@@ -82,15 +82,22 @@ check_snapshot(Oid relid, Snapshot snapshot)
 }
 
 void
+mgrepl_guard_relation(Oid relid, Snapshot snapshot)
+{
+	if (snapshot != NULL && IsMVCCSnapshot(snapshot))
+		check_snapshot(relid, snapshot);
+}
+
+void
 mgrepl_guard_query(const QueryDesc *query)
 {
 	ListCell   *cell;
 
-	if (!mgrepl_map_has_groups() || query->snapshot == NULL || !IsMVCCSnapshot(query->snapshot))
+	if (!mgrepl_map_has_groups())
 		return;
 	foreach(cell, query->plannedstmt->rtable)
 		if (lfirst_node(RangeTblEntry, cell)->rtekind == RTE_RELATION)
-			check_snapshot(lfirst_node(RangeTblEntry, cell)->relid, query->snapshot);
+			mgrepl_guard_relation(lfirst_node(RangeTblEntry, cell)->relid, query->snapshot);
 }
 
 void

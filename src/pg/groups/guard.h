@@ -14,6 +14,9 @@
 /* Raises 40001 if the query's snapshot is older than the conversion or move of a table's rows. */
 extern void mgrepl_guard_query(const QueryDesc *query);
 
+/* The same for a relation that is not in the query's range table. */
+extern void mgrepl_guard_relation(Oid relid, Snapshot snapshot);
+
 /* The same for COPY TO. */
 extern void mgrepl_guard_utility(Node *stmt);
 

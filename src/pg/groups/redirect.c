@@ -9,6 +9,7 @@
 
 #include <sys/eventfd.h>
 
+#include "executor/executor.h"
 #include "foreign/foreign.h"
 #include "nodes/makefuncs.h"
 #include "utils/builtins.h"
@@ -45,6 +46,9 @@ static List *stand_ins = NIL;
 /* postgres_fdw looks a server up directly before it connects. */
 static Oid	last_server = InvalidOid;
 
+/* The group for the scan that is starting, until postgres_fdw has asked for its user mapping */
+static Oid	chosen_server = InvalidOid;
+
 static StandIn *
 find(const PGconn *conn)
 {
@@ -61,6 +65,34 @@ get_server(Oid server)
 {
 	last_server = server;
 	return GetForeignServer(server);
+}
+
+/* postgres_fdw chooses its connection by the user mapping. */
+static UserMapping *
+get_user_mapping(Oid user, Oid server)
+{
+	if (OidIsValid(chosen_server))
+		server = chosen_server;
+	chosen_server = InvalidOid;
+	return GetUserMapping(user, server);
+}
+
+void
+mgrepl_redirect_begin_scan(Oid server, BeginForeignScan_function begin, ForeignScanState *state,
+						   int flags)
+{
+	chosen_server = server;
+	PG_TRY();
+	{
+		begin(state, flags);
+		if (OidIsValid(chosen_server) && (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
+			elog(ERROR, "postgres_fdw has not looked up the user mapping of a scan");
+	}
+	PG_FINALLY();
+	{
+		chosen_server = InvalidOid;
+	}
+	PG_END_TRY();
 }
 
 static PGconn *
@@ -324,7 +356,8 @@ bool
 mgrepl_redirect_install(void)
 {
 	const MgRedirection calls[] = {
-		CALL(GetForeignServer, get_server), CALL(PQfinish, finish),
+		CALL(GetForeignServer, get_server), CALL(GetUserMapping, get_user_mapping),
+		CALL(PQfinish, finish),
 		CALL(PQconnectdbParams, connect_now), CALL(PQconnectStartParams, connect_start),
 		CALL(PQsendQuery, send_query), CALL(PQsendQueryParams, send_params),
 		CALL(PQsendPrepare, send_prepare), CALL(PQsendQueryPrepared, send_prepared),

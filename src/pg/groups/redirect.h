@@ -9,7 +9,13 @@
 
 #include "postgres.h"
 
+#include "foreign/fdwapi.h"
+
 /* Once in a process.  Returns false if postgres_fdw is then unusable, as some calls were missed. */
 extern bool mgrepl_redirect_install(void);
+
+/* Calls postgres_fdw's "begin", and makes the scan use this group instead of its table's. */
+extern void mgrepl_redirect_begin_scan(Oid server, BeginForeignScan_function begin,
+									   ForeignScanState *state, int flags);
 
 #endif							/* MGREPL_GROUPS_REDIRECT_H */

@@ -11,6 +11,7 @@
 #include "pg/groups/filters.h"
 #include "pg/groups/parameters.h"
 #include "pg/groups/redirect.h"
+#include "pg/groups/route.h"
 #include "pg/groups/rows.h"
 #include "pg/groups/upsert.h"
 #include "pg/groups/wrapper.h"
@@ -41,6 +42,7 @@ mgrepl_group_handler(PG_FUNCTION_ARGS)
 					 errmsg("this build of postgres_fdw cannot be used for node groups"),
 					 errdetail("Its calls of libpq could not be redirected.")));
 		mgrepl_atomic_install();
+		mgrepl_route_wrap(&mgrepl_postgres_fdw);
 		mgrepl_filters_wrap(&mgrepl_postgres_fdw);
 		mgrepl_rows_wrap(&mgrepl_postgres_fdw);
 		mgrepl_upsert_wrap(&mgrepl_postgres_fdw);

@@ -52,6 +52,12 @@ mgrepl_fdw_scan_sql(const ForeignScan *scan)
 	return linitial_node(String, scan->fdw_private);
 }
 
+void
+mgrepl_fdw_replace_sql(ForeignScan *scan, char *sql)
+{
+	linitial(scan->fdw_private) = makeString(sql);
+}
+
 Integer *
 mgrepl_fdw_scan_fetch_size(const ForeignScan *scan)
 {

@@ -33,6 +33,9 @@ extern List *mgrepl_fdw_insert_list(char *sql, List *columns, int values_end, bo
 extern String *mgrepl_fdw_scan_sql(const ForeignScan *scan);
 extern Integer *mgrepl_fdw_scan_fetch_size(const ForeignScan *scan);
 
+/* Replaces the SQL in the list of a scan or a change, without modifying the old element. */
+extern void mgrepl_fdw_replace_sql(ForeignScan *scan, char *sql);
+
 /* Adds a condition in parentheses to the SQL of a scan of one table. */
 extern void mgrepl_fdw_scan_add_condition(ForeignScan *scan, const char *condition);
 

@@ -1,6 +1,6 @@
 # Runs generated statements on a sharded table and on one server, with time zones, policies and
 # triggers.  Both must give the same values and errors, and lock the same rows.  SEEDS and FIRST
-# choose the statements.
+# choose the statements.  The last part keeps prepared statements while everything around them changes.
 
 use strict;
 use warnings;
@@ -101,7 +101,7 @@ sub condition
 {
 	my (@choices) = @_;
 	my ($x, $y) = map { pick(@choices) } 1, 2;
-	return pick($x, "NOT ($x)", "$x AND $y", "($x OR $y)", "tenant = # AND $x");
+	return pick($x, "NOT ($x)", "$x AND $y", "($x OR $y)", "tenant = # AND $x", "tenant = \$1 AND $x");
 }
 
 sub statement
@@ -133,10 +133,10 @@ sub must
 # Returns the SQLSTATE, or else the result, the rows that are not locked, and the table's content.
 sub observe
 {
-	my ($side, $settings, $sql) = @_;
+	my ($side, $settings, $sql, $value) = @_;
 
 	must($side->{actor}, "BEGIN; $settings; PREPARE p (int) AS $sql");
-	my $r = $side->{actor}->run("EXECUTE p(1);\n\\echo :ROW_COUNT\n");
+	my $r = $side->{actor}->run("EXECUTE p($value);\n\\echo :ROW_COUNT\n");
 	my $seen = !$r->{ok} ? { error => $r->{sqlstate} } : {
 		result => join("\n", sort split /\n/x, $r->{out}),
 		free   => must($side->{observer}, join ';',
@@ -168,9 +168,10 @@ sub run_seed
 			role            => $role);
 		my $settings = join '; ', map { "SET LOCAL $_ = '$values{$_}'" } sort keys %values;
 		my $sql = statement($role);
-		my ($got, $expected) = map { observe($_, $settings, $sql) } @sides;
+		my $value = pick(0 .. 5);
+		my ($got, $expected) = map { observe($_, $settings, $sql, $value) } @sides;
 
-		is_deeply($got, $expected, "seed $seed: $sql") or diag $settings;
+		is_deeply($got, $expected, "seed $seed: $sql") or diag "$settings; \$1 = $value";
 	}
 	return;
 }
@@ -181,6 +182,137 @@ run_seed($_) for grep { $_ % 3 != 0 } @all;
 must($_->{actor}, 'CREATE TRIGGER stamp BEFORE UPDATE OR DELETE ON doc FOR EACH ROW EXECUTE FUNCTION stamp()')
   for @sides;
 run_seed($_) for grep { $_ % 3 == 0 } @all;
+
+# ---- cached plans that choose their shard at each execution ----
+
+$_->sql(1, <<'SQL') for $plain, $rig->query;
+BEGIN;
+CREATE TABLE kind (kind int PRIMARY KEY, label text);
+CREATE TABLE head (k int PRIMARY KEY, gone int, v int, at timestamptz);
+CREATE TABLE "Line's" (k int, n int, kind int, PRIMARY KEY (k, n));
+CREATE TABLE word (w varchar(9) PRIMARY KEY, v int);
+INSERT INTO kind VALUES (0, 'even'), (1, 'odd');
+INSERT INTO head SELECT i, 0, i, '2024-03-01 02:00Z' FROM generate_series(1, 12) i;
+INSERT INTO "Line's" SELECT i, n, n % 2 FROM generate_series(2, 13) i, generate_series(1, 3) n;
+INSERT INTO word SELECT i, i FROM generate_series(1, 12) i;
+GRANT ALL ON kind, head, "Line's", word TO PUBLIC;
+CREATE POLICY odd ON head USING (k % 2 = 1);
+COMMIT
+SQL
+$rig->query->sql(1, "BEGIN; SELECT mgrepl.$_; COMMIT") for q{reference_table('kind')}, q{shard_table('head', 'k', 4)},
+  q{shard_table('"Line''s"', 'k', 4)}, q{shard_table('word', 'w', 3)};
+$_->sql(1, q{CREATE VIEW big AS SELECT k, v FROM head WHERE v > 2; GRANT ALL ON big TO PUBLIC;
+	CREATE FUNCTION total(key int) RETURNS bigint LANGUAGE sql AS 'SELECT sum(n) FROM "Line''s" WHERE k = key';
+	CREATE FUNCTION bump(key int, OUT result int) LANGUAGE plpgsql
+		AS 'BEGIN UPDATE head SET v = v + 1 WHERE k = key RETURNING v INTO result; END'}) for $plain, $rig->query;
+
+# The parameter's type, and the statement
+my @routed = map { [ split /:\s/x ] } split /\n/x, <<'SQL';
+int: SELECT v, at::date, ' public.head mgrepl_shard' FROM head WHERE k = $1
+bigint: SELECT count(*), max(v) FROM head WHERE $1 = k
+bigint: SELECT v FROM head h (key) WHERE key = $1::int + 1 FOR UPDATE
+varchar: SELECT v FROM word WHERE w = $1
+int: SELECT label, sum(v) FROM head JOIN "Line's" USING (k) JOIN kind USING (kind) WHERE k = $1 GROUP BY 1
+int: SELECT a.n, b.n, v FROM "Line's" a JOIN "Line's" b USING (k, kind) LEFT JOIN head USING (k) WHERE a.k = $1
+int: SELECT v FROM big WHERE k = $1
+int: UPDATE head SET v = v + $1 WHERE k = $1 RETURNING k, v, at, $1
+int: UPDATE big SET v = v + 1 WHERE k = $1 RETURNING v
+int: UPDATE head SET v = v + n FROM "Line's" l WHERE l.k = head.k AND n = 2 AND l.k = $1
+int: DELETE FROM "Line's" WHERE k = $1 AND n > 1 RETURNING n
+SQL
+
+# The key does not restrict all rows of these, or is in a function.
+my @others = map { [ int => $_ ] } split /\n/x, <<'SQL';
+SELECT h.k, n FROM head h LEFT JOIN (SELECT * FROM "Line's" WHERE k = $1) l USING (k)
+SELECT k FROM head WHERE k = $1 OR v = 3
+SELECT h.k, l.k FROM head h JOIN "Line's" l ON l.n = h.v WHERE h.k = $1
+SELECT total(i), bump(i) FROM generate_series($1, $1 + 3) i
+SQL
+my @cached = (@routed, @others);
+my $actor  = $sides[0]{actor};
+
+sub execute_cached
+{
+	my ($side, $number, $key) = @_;
+	my $r = $side->{actor}->run("BEGIN; EXECUTE c$number($key);\n\\echo :ROW_COUNT\n");
+	my $seen = !$r->{ok} ? "error $r->{sqlstate}" : join "\n", sort(split /\n/x, $r->{out}),
+	  must($side->{actor}, q{RESET ROLE; SELECT sum(k * v), (SELECT sum(k * n) FROM "Line's") FROM head});
+	must($side->{actor}, 'ROLLBACK');
+	return $seen;
+}
+
+# Runs each statement with the keys, which by default are two random ones.
+sub compare_cached
+{
+	my ($when, @keys) = @_;
+	my @calls = map { my $number = $_; map { [ $number, $_ ] } @keys ? @keys : (1 + int rand 13, 1 + int rand 13) } 0 .. $#cached;
+	my ($got, $expected) = map { my $side = $_; +{ map { ("$cached[ $_->[0] ][1] for $_->[1]" => execute_cached($side, @$_)) } @calls } } @sides;
+
+	return is_deeply($got, $expected, "cached plans $when");
+}
+
+sub shard_of_key
+{
+	my ($key) = @_;
+	return split /[|]/x, $rig->query->sql(1, "SELECT shard, group_name FROM mgrepl.shards
+		WHERE table_name = 'head'::regclass AND shard = mgrepl.shard_of($key, 4)");
+}
+
+sub move_key
+{
+	my ($key) = @_;
+	my ($shard, $group) = shard_of_key($key);
+	return $rig->query->sql(1, "CALL mgrepl.move_shard('head', $shard, '" . ($group eq 'a' ? 'b' : 'a') . q{')});
+}
+
+sub on_both
+{
+	my ($who, $sql) = @_;
+	must($_->{$who}, $sql) for @sides;
+	return;
+}
+
+srand $first;
+on_both(actor => "PREPARE c$_ ($cached[$_][0]) AS $cached[$_][1]") for 0 .. $#cached;
+compare_cached('for the first executions', 1 .. 7, 'NULL');
+for my $number (0 .. $#routed)
+{
+	like(must($actor, "SELECT generic_plans FROM pg_prepared_statements WHERE name = 'c$number';
+		EXPLAIN (VERBOSE) EXECUTE c$number(1)"), qr/\A3\n.*Remote\ SQL:.*\ mgrepl_(?:shard|target)/sx,
+		"is not planned again: $routed[$number][1]");
+}
+
+# A shard that has moved lacks the dropped column, so the shards' column numbers then differ.
+on_both(actor    => 'SET plan_cache_mode = force_generic_plan; SET ROLE direct');
+on_both(observer => 'ALTER TABLE head DROP gone');
+compare_cached('after a column was dropped');
+my ($late_key) = grep { (shard_of_key($_))[0] != 0 } 1 .. 12;
+move_key($late_key);
+compare_cached('after a move', $late_key, 1 + int rand 13);
+for my $change (
+	[ actor    => q{SET TimeZone = 'America/New_York'} ],
+	[ observer => 'REVOKE ALL ON head FROM PUBLIC' ],
+	[ observer => 'GRANT ALL ON head TO PUBLIC; ALTER TABLE head ENABLE ROW LEVEL SECURITY' ],
+	[ actor    => 'SET ROLE everyone' ],
+	[ actor    => 'SET ROLE direct' ],
+	[ observer => 'ALTER TABLE head DISABLE ROW LEVEL SECURITY' ],
+	[ observer => q{CREATE FUNCTION twice() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN new.v = 2 * new.v; RETURN new; END';
+		CREATE TRIGGER twice BEFORE UPDATE ON head FOR EACH ROW EXECUTE FUNCTION twice()} ],
+	[ observer => 'DROP TRIGGER twice ON head; ALTER TABLE word RENAME TO old_word; CREATE TABLE word AS
+		SELECT w, -v AS v FROM old_word; GRANT ALL ON word TO PUBLIC' ])
+{
+	on_both(@$change);
+	compare_cached('after ' . $change->[1] =~ s/\s+/ /gxr);
+}
+$rig->query->sql(1, "SELECT mgrepl.alter_group('$_', '" . $rig->conninfo($_) . " connect_timeout=9')") for $rig->names;
+compare_cached('after their connections were replaced');
+
+# The plan itself names only the first shard.
+must($actor, 'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+move_key($late_key);
+like($actor->run("EXECUTE c0($late_key);")->{err}, qr/could\ not\ serialize\ access\ to\ table/x,
+	'a cached plan refuses a snapshot that is older than the move of its shard');
+must($actor, 'ROLLBACK');
 
 $_->quit for map { values %$_ } @sides;
 done_testing();

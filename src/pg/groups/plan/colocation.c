@@ -18,8 +18,6 @@
 typedef struct Context
 {
 	MgColocation *result;
-	Oid			family;			/* the hash operators of the shard keys */
-	Oid			collation;
 	bool		failed;
 } Context;
 
@@ -71,8 +69,8 @@ equal_to_key(const Source *source, List *filters, const Context *context)
 	{
 		OpExpr	   *op = lfirst(cell);
 
-		if (!is_opclause(op) || !op_in_opfamily(op->opno, context->family) ||
-			op->inputcollid != context->collation)
+		if (!is_opclause(op) || !op_in_opfamily(op->opno, context->result->family) ||
+			op->inputcollid != context->result->collation)
 			continue;
 		if (is_key(get_leftop(op), source))
 			found = lappend(found, get_rightop(op));
@@ -116,11 +114,11 @@ examine_sharded(Source *source, Oid relid, int position, Context *context)
 	if (result->tables == NIL)
 	{
 		result->n_shards = n_shards;
-		context->family = key->partopfamily[0];
-		context->collation = key->partcollation[0];
+		result->family = key->partopfamily[0];
+		result->collation = key->partcollation[0];
 	}
-	context->failed |= n_shards != result->n_shards || key->partopfamily[0] != context->family ||
-		key->partcollation[0] != context->collation;
+	context->failed |= n_shards != result->n_shards || key->partopfamily[0] != result->family ||
+		key->partcollation[0] != result->collation;
 	result->tables = list_append_unique_oid(result->tables, relid);
 	source->is_sharded = true;
 	add_key(source, position, key->partattrs[0]);
@@ -231,7 +229,10 @@ bool
 mgrepl_colocation_check(Query *query, MgColocation *result)
 {
 	Context		context = {.result = result};
+	const Source *source;
 
 	*result = (MgColocation) {0};
-	return examine_query(query, &context)->is_sharded && !context.failed;
+	source = examine_query(query, &context);
+	result->key_values = equal_to_key(source, add_conjuncts(NIL, query->jointree->quals), &context);
+	return source->is_sharded && !context.failed;
 }

@@ -15,6 +15,9 @@ typedef struct MgColocation
 	bool		has_join;
 	bool		has_outer_join;
 	bool		has_one_key;	/* a condition gives a shard key a single value */
+	Oid			family;			/* the hash operators of the shard keys */
+	Oid			collation;
+	List	   *key_values;		/* what the outermost WHERE makes equal to a shard key */
 } MgColocation;
 
 /*

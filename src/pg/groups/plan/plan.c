@@ -7,6 +7,9 @@
  *
  * The SQL reads the group's partitioned tables.  It also names the shards, so that it waits for one
  * that is arriving and fails for one that has left, instead of finding no rows.
+ *
+ * A generic plan cannot be pruned by a parameter, so it gets a route instead; see one_key.h.  Its
+ * SQL reads the shards directly.
  */
 #include "pg/groups/plan/plan.h"
 
@@ -25,13 +28,14 @@
 #include "pg/groups/deparse.h"
 #include "pg/groups/expression.h"
 #include "pg/groups/map.h"
+#include "pg/groups/plan/one_key.h"
 #include "pg/groups/plan/split_scan.h"
 #include "pg/groups/upsert.h"
 #include "pg/patch/postgres_fdw.h"
 #include "pg/util/compat.h"
 
 #define FETCH_ROWS		1000
-#define TARGET_ALIAS	"mgrepl_target"
+#define TARGET_ALIAS	MG_ONE_KEY_ALIAS "target"
 
 typedef struct Survey
 {
@@ -203,7 +207,8 @@ send_select(PlannedStmt *plan, Query *query, ForeignScan *scan, const char *shar
 		scan->scan.plan.targetlist = lappend(scan->scan.plan.targetlist, column);
 		numbers = lappend_int(numbers, column->resno);
 	}
-	sql = psprintf("WITH shards AS (SELECT FROM %s) SELECT * FROM (%s) q", shards, sql);
+	if (shards != NULL)
+		sql = psprintf("WITH shards AS (SELECT FROM %s) SELECT * FROM (%s) q", shards, sql);
 	scan->fdw_private = mgrepl_fdw_scan_list(sql, numbers, FETCH_ROWS);
 	plan->planTree = &scan->scan.plan;
 	return true;
@@ -243,8 +248,9 @@ send_change(PlannedStmt *plan, Query *query, ForeignScan *scan, const char *shar
 	sql = mgrepl_deparse_query(query, NULL, &scan->fdw_exprs);
 	if (sql == NULL)
 		return false;
-	sql = psprintf("%s %s (true OR EXISTS (SELECT FROM %s))", sql,
-				   query->jointree->quals == NULL ? "WHERE" : "AND", shards);
+	if (shards != NULL)
+		sql = psprintf("%s %s (true OR EXISTS (SELECT FROM %s))", sql,
+					   query->jointree->quals == NULL ? "WHERE" : "AND", shards);
 	if (plan->hasReturning)
 		sql = psprintf("%s RETURNING %s", sql,
 					   mgrepl_deparse_columns(relid, TARGET_ALIAS ".", &numbers));
@@ -278,6 +284,51 @@ require_privileges(PlannedStmt *plan, Query *query)
 	}
 }
 
+/*
+ * Replaces the plan tree by a scan that runs the whole statement, or returns false.  "queries" are
+ * the statement and its subqueries.  "shards" is NULL if the SQL will read the shards directly.
+ */
+static bool
+send_whole(PlannedStmt *plan, List *queries, ForeignScan *scan, const char *shards)
+{
+	if (!(plan->commandType == CMD_SELECT ? send_select : send_change) (plan, linitial(queries),
+																		scan, shards))
+		return false;
+
+	/* The group also gets the subqueries that the planner removed as unreachable. */
+	for (int i = 1; i < list_length(queries); i++)
+		require_privileges(plan, list_nth(queries, i));
+	plan->subplans = NIL;
+	plan->parallelModeNeeded = false;
+	plan->jitFlags = 0;
+	return true;
+}
+
+/* Returns a generic plan with a route, or NULL.  Does not modify the query. */
+static PlannedStmt *
+plan_with_route(planner_hook_type next, Query *query, const char *text, int options)
+{
+	Survey		survey = {0};
+	MgRouteKey	key;
+	PlannedStmt *plan;
+	ForeignScan *scan;
+	List	   *uses;
+
+	if (!mgrepl_one_key_find(query, &key))
+		return NULL;
+	(void) survey_query(copyObjectImpl(query), &survey);
+	uses = mgrepl_one_key_mark_tables(survey.queries);
+	plan = mgrepl_one_key_plan(next, copyObjectImpl(query), text, options);
+	scan = make_scan(plan, makeStringInfo());
+	if (scan == NULL || !send_whole(plan, survey.queries, scan, NULL) ||
+		!mgrepl_one_key_route(scan, &key, uses))
+		return NULL;
+
+	/* The group plans each execution with its values, so no custom plan can be better. */
+	plan->planTree->startup_cost = plan->planTree->total_cost = scan->scan.plan.total_cost = 0;
+	return plan;
+}
+
 PlannedStmt *
 mgrepl_groups_plan(planner_hook_type next, Query *query, const char *text, int options,
 				   ParamListInfo params)
@@ -296,6 +347,9 @@ mgrepl_groups_plan(planner_hook_type next, Query *query, const char *text, int o
 		return next(query, text, options, params);
 	if (query->commandType == CMD_INSERT)
 		return mgrepl_split_plan(next, query, text, options, params);
+	if (params == NULL && survey.has_parameters &&
+		(plan = plan_with_route(next, query, text, options)) != NULL)
+		return plan;
 
 	plan = is_select ? mgrepl_split_plan(next, copyObjectImpl(query), text, options, params) :
 		next(copyObjectImpl(query), text, options, params);
@@ -309,14 +363,6 @@ mgrepl_groups_plan(planner_hook_type next, Query *query, const char *text, int o
 		(plan->subplans == NIL &&
 		 is_remote(is_select ? plan->planTree : outerPlan(plan->planTree), plan->commandType)))
 		return plan;
-	if ((is_select ? send_select : send_change) (plan, query, scan, shards->data))
-	{
-		/* The group also gets the subqueries that the planner removed as unreachable. */
-		for (int i = 1; i < list_length(survey.queries); i++)
-			require_privileges(plan, list_nth(survey.queries, i));
-		plan->subplans = NIL;
-		plan->parallelModeNeeded = false;
-		plan->jitFlags = 0;
-	}
+	(void) send_whole(plan, survey.queries, scan, shards->data);
 	return plan;
 }
