@@ -212,7 +212,7 @@ int: SELECT v, at::date, ' public.head mgrepl_shard' FROM head WHERE k = $1
 bigint: SELECT count(*), max(v) FROM head WHERE $1 = k
 bigint: SELECT v FROM head h (key) WHERE key = $1::int + 1 FOR UPDATE
 varchar: SELECT v FROM word WHERE w = $1
-int: SELECT label, sum(v) FROM head JOIN "Line's" USING (k) JOIN kind USING (kind) WHERE k = $1 GROUP BY 1
+int: SELECT kind, sum(v) FROM head JOIN "Line's" USING (k) WHERE k = $1 GROUP BY 1
 int: SELECT a.n, b.n, v FROM "Line's" a JOIN "Line's" b USING (k, kind) LEFT JOIN head USING (k) WHERE a.k = $1
 int: SELECT v FROM big WHERE k = $1
 int: UPDATE head SET v = v + $1 WHERE k = $1 RETURNING k, v, at, $1
@@ -221,8 +221,9 @@ int: UPDATE head SET v = v + n FROM "Line's" l WHERE l.k = head.k AND n = 2 AND 
 int: DELETE FROM "Line's" WHERE k = $1 AND n > 1 RETURNING n
 SQL
 
-# The key does not restrict all rows of these, or is in a function.
+# The key does not restrict all rows of these, or is in a function, or they need custom plans.
 my @others = map { [ int => $_ ] } split /\n/x, <<'SQL';
+SELECT label, sum(v) FROM head JOIN "Line's" USING (k) JOIN kind USING (kind) WHERE k = $1 GROUP BY 1
 SELECT h.k, n FROM head h LEFT JOIN (SELECT * FROM "Line's" WHERE k = $1) l USING (k)
 SELECT k FROM head WHERE k = $1 OR v = 3
 SELECT h.k, l.k FROM head h JOIN "Line's" l ON l.n = h.v WHERE h.k = $1
@@ -281,6 +282,37 @@ for my $number (0 .. $#routed)
 		EXPLAIN (VERBOSE) EXECUTE c$number(1)"), qr/\A3\n.*Remote\ SQL:.*\ mgrepl_(?:shard|target)/sx,
 		"is not planned again: $routed[$number][1]");
 }
+
+# Runs a statement often enough for PostgreSQL to consider a generic plan.  Returns the last result.
+sub repeat
+{
+	my ($sql) = @_;
+	my $r = $actor->run("$sql;\n" x 7);
+	return $r->{ok} ? (split /\n/x, $r->{out})[-1] : $r->{err};
+}
+
+must($actor, <<'SQL');
+PREPARE optional (int, text) AS SELECT k FROM head WHERE k = $1 AND ($2 = '' OR v = $2::int);
+PREPARE divide (int, int) AS UPDATE head SET v = CASE WHEN $2 <> 0 THEN v + 1 / $2 ELSE v END WHERE k = $1 RETURNING k;
+CREATE TYPE mood AS ENUM ('calm');
+ALTER TABLE word ADD mood mood DEFAULT 'calm';
+PREPARE typed (text) AS SELECT count(*) FROM word WHERE w = $1 AND mood = 'calm';
+CREATE FUNCTION labels(key int) RETURNS text LANGUAGE plpgsql
+	AS 'BEGIN RETURN max(label) FROM "Line''s" JOIN kind USING (kind) WHERE k = key; END';
+CREATE FUNCTION note_labels() RETURNS trigger LANGUAGE plpgsql
+	AS $$ BEGIN PERFORM set_config('app.seen', concat(current_setting('app.seen'), labels(2), ' '), true); RETURN NULL; END $$;
+CREATE TRIGGER note_labels AFTER UPDATE ON kind FOR EACH ROW EXECUTE FUNCTION note_labels()
+SQL
+is(repeat(q{EXECUTE optional(1, '')}), 1, 'a parameter protects the other side of OR');
+is(repeat('EXECUTE divide(1, 0)'),     1, 'a parameter protects a branch of CASE');
+
+repeat('SELECT labels(2)');
+is( must($actor, q{BEGIN; SET LOCAL app.seen = ''; UPDATE kind SET label = 'new'; SELECT current_setting('app.seen') || '.'; ROLLBACK}),
+	'new new .', 'in a trigger, a function that has run before sees all changes of a reference table');
+
+repeat(q{EXECUTE typed('1')});
+must($sides[0]{observer}, 'ALTER TYPE mood RENAME TO temper');
+is(repeat(q{EXECUTE typed('1')}), 1, 'a cached plan follows the renaming of a type');
 
 # A shard that has moved lacks the dropped column, so the shards' column numbers then differ.
 on_both(actor    => 'SET plan_cache_mode = force_generic_plan; SET ROLE direct');

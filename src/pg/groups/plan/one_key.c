@@ -80,6 +80,61 @@ mgrepl_one_key_find(Query *query, MgRouteKey *key)
 	return false;
 }
 
+/* ---- guards ---- */
+
+static bool
+has_parameter(Node *node, void *unused)
+{
+	return node != NULL && (IsA(node, Param) || expression_tree_walker(node, has_parameter, NULL));
+}
+
+/* Returns the arguments whose values can keep the node from evaluating other arguments. */
+static List *
+tests_of(Node *node)
+{
+	List	   *tests;
+	ListCell   *cell;
+
+	if (IsA(node, BoolExpr))
+		return ((BoolExpr *) node)->args;
+	if (IsA(node, CoalesceExpr))
+		return ((CoalesceExpr *) node)->args;
+	if (!IsA(node, CaseExpr))
+		return NIL;
+	tests = list_make1(((CaseExpr *) node)->arg);
+	foreach(cell, ((CaseExpr *) node)->args)
+		tests = lappend(tests, lfirst_node(CaseWhen, cell)->expr);
+	return tests;
+}
+
+static bool
+has_guard(Node *node, void *unused)
+{
+	List	   *tests;
+	ListCell   *cell;
+
+	if (node == NULL)
+		return false;
+	if (IsA(node, Query))
+		return query_tree_walker((Query *) node, has_guard, NULL, 0);
+	tests = tests_of(node);
+	foreach(cell, tests)
+		if (has_parameter(lfirst(cell), NULL) && !contain_var_clause(lfirst(cell)))
+			return true;
+	return expression_tree_walker(node, has_guard, NULL);
+}
+
+bool
+mgrepl_one_key_bypasses_guard(Query *query, const List *values)
+{
+	ListCell   *cell;
+
+	foreach(cell, values)
+		if (!IsA(lfirst(cell), Param) && !IsA(lfirst(cell), Const))
+			return has_guard((Node *) query, NULL);
+	return false;
+}
+
 /* ---- the plan ---- */
 
 /* Blanks the range table entries of all but each table's first shard, and returns their indexes. */

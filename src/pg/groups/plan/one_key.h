@@ -20,6 +20,12 @@
 /* Returns true if all rows that the statement needs have one key, which its parameters supply. */
 extern bool mgrepl_one_key_find(Query *query, MgRouteKey *key);
 
+/*
+ * Returns true if the query has a test of parameters, such as $2 <> 0, that may protect one of the
+ * values, such as 1 / $2.  A scan computes all its values first; a custom plan omits unneeded ones.
+ */
+extern bool mgrepl_one_key_bypasses_guard(Query *query, const List *values);
+
 /* Plans the query, and keeps one shard of each table.  The caller must replace the scans. */
 extern PlannedStmt *mgrepl_one_key_plan(planner_hook_type next, Query *query, const char *text,
 										int options);

@@ -24,12 +24,14 @@
 #include "parser/parsetree.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
+#include "utils/syscache.h"
 
 #include "pg/groups/deparse.h"
 #include "pg/groups/expression.h"
 #include "pg/groups/map.h"
 #include "pg/groups/plan/one_key.h"
 #include "pg/groups/plan/split_scan.h"
+#include "pg/groups/shippable.h"
 #include "pg/groups/upsert.h"
 #include "pg/patch/postgres_fdw.h"
 #include "pg/util/compat.h"
@@ -41,6 +43,7 @@ typedef struct Survey
 {
 	List	   *queries;		/* the statement and its subqueries */
 	bool		has_sharded;
+	bool		has_reference;
 	bool		has_parameters;
 	bool		needs_original; /* of a reference table */
 } Survey;
@@ -87,6 +90,8 @@ survey_query(Node *node, Survey *survey)
 	{
 		RangeTblEntry *rte = rt_fetch(i, query->rtable);
 		MgMapKind	kind = rte->rtekind == RTE_RELATION ? mgrepl_map_kind(rte->relid) : MG_MAP_NONE;
+
+		survey->has_reference |= kind == MG_MAP_REFERENCE;
 
 		/* While triggers fire, the copies may lack the statement's changes. */
 		if (kind == MG_MAP_REFERENCE &&
@@ -284,6 +289,26 @@ require_privileges(PlannedStmt *plan, Query *query)
 	}
 }
 
+/* Makes the plan depend on the types of the query's tables, because its SQL may name them. */
+static void
+depend_on_types(PlannedStmt *plan, const Query *query)
+{
+	MgShippable known = {0};
+	ListCell   *cell;
+
+	foreach(cell, query->rtable)
+		if (lfirst_node(RangeTblEntry, cell)->rtekind == RTE_RELATION)
+			mgrepl_shippable_add_table(&known, lfirst_node(RangeTblEntry, cell)->relid);
+	foreach(cell, known.types)
+	{
+		PlanInvalItem *item = makeNode(PlanInvalItem);
+
+		item->cacheId = TYPEOID;
+		item->hashValue = GetSysCacheHashValue1(TYPEOID, ObjectIdGetDatum(lfirst_oid(cell)));
+		plan->invalItems = lappend(plan->invalItems, item);
+	}
+}
+
 /*
  * Replaces the plan tree by a scan that runs the whole statement, or returns false.  "queries" are
  * the statement and its subqueries.  "shards" is NULL if the SQL will read the shards directly.
@@ -294,6 +319,9 @@ send_whole(PlannedStmt *plan, List *queries, ForeignScan *scan, const char *shar
 	if (!(plan->commandType == CMD_SELECT ? send_select : send_change) (plan, linitial(queries),
 																		scan, shards))
 		return false;
+
+	for (int i = 0; i < list_length(queries); i++)
+		depend_on_types(plan, list_nth(queries, i));
 
 	/* The group also gets the subqueries that the planner removed as unreachable. */
 	for (int i = 1; i < list_length(queries); i++)
@@ -321,6 +349,7 @@ plan_with_route(planner_hook_type next, Query *query, const char *text, int opti
 	plan = mgrepl_one_key_plan(next, copyObjectImpl(query), text, options);
 	scan = make_scan(plan, makeStringInfo());
 	if (scan == NULL || !send_whole(plan, survey.queries, scan, NULL) ||
+		mgrepl_one_key_bypasses_guard(query, scan->fdw_exprs) ||
 		!mgrepl_one_key_route(scan, &key, uses))
 		return NULL;
 
@@ -347,7 +376,9 @@ mgrepl_groups_plan(planner_hook_type next, Query *query, const char *text, int o
 		return next(query, text, options, params);
 	if (query->commandType == CMD_INSERT)
 		return mgrepl_split_plan(next, query, text, options, params);
-	if (params == NULL && survey.has_parameters &&
+
+	/* A cached plan may later run in a trigger, which must read a reference table's original. */
+	if (params == NULL && survey.has_parameters && !survey.has_reference &&
 		(plan = plan_with_route(next, query, text, options)) != NULL)
 		return plan;
 
