@@ -32,6 +32,7 @@
 #include "pg/followers/slot_functions.h"
 #include "pg/followers/subscriber.h"
 #include "pg/groups/groups.h"
+#include "pg/groups/schema/pause.h"
 #include "pg/hooks/heap.h"
 #include "pg/hooks/hooks.h"
 #include "pg/hooks/snapshot_ids.h"
@@ -122,6 +123,7 @@ _PG_init(void)
 	mgrepl_map_define();
 	mgrepl_barrier_install();
 	mgrepl_checkpoint_define();
+	mgrepl_pause_define();
 	mgrepl_guc_define(mgrepl_guc_override);
 	mgrepl_config_inherit_at_start();
 	mgrepl_position_make_room();

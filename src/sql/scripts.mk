@@ -3,6 +3,8 @@
 SQL_PARTS = $(addprefix src/sql/,mgrepl.sql check.sql local.sql voters.sql turn.sql admission.sql rotate.sql identity.sql token.sql health.sql conditions.sql databases.sql settings.sql advice.sql skipped.sql verify.sql locks.sql sessions.sql slots.sql conflicts.sql)
 SQL_PARTS += $(addprefix src/pg/groups/,query.sql map.sql resolve.sql history.sql checkpoint.sql deadlock.sql monitor.sql)
 SQL_PARTS += $(addprefix src/pg/groups/schema/,dependents.sql convert.sql reference.sql move.sql convert_online.sql foreign_keys.sql objects.sql concurrent.sql ddl.sql)
+SQL_PARTS += $(addprefix src/pg/groups/,query.sql map.sql resolve.sql history.sql deadlock.sql monitor.sql)
+SQL_PARTS += $(addprefix src/pg/groups/schema/,dependents.sql convert.sql reference.sql move.sql move_copy.sql move_progress.sql convert_online.sql foreign_keys.sql objects.sql concurrent.sql ddl.sql)
 SQL_PARTS += src/sql/rights.sql
 SQL_SCRIPTS = $(patsubst %,build/mgrepl--%.sql,1.1 1.2 1.3 1.4 1.5 1.6 1.7 \
 	1.0--1.1 1.1--1.2 1.2--1.3 1.3--1.4 1.4--1.5 1.5--1.6 1.6--1.7)

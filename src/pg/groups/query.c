@@ -22,6 +22,7 @@
 PG_FUNCTION_INFO_V1(mgrepl_group_query_sql);
 PG_FUNCTION_INFO_V1(mgrepl_group_query_apart_sql);
 PG_FUNCTION_INFO_V1(mgrepl_group_command);
+PG_FUNCTION_INFO_V1(mgrepl_group_send);
 
 bool
 mgrepl_is_group(Oid server)
@@ -157,6 +158,19 @@ Datum
 mgrepl_group_query_sql(PG_FUNCTION_ARGS)
 {
 	return return_rows(fcinfo, mgrepl_group_query);
+}
+
+/* group_send(group_name text, sql text) returns void: the group's next use awaits the result */
+Datum
+mgrepl_group_send(PG_FUNCTION_ARGS)
+{
+	static PGresult *ignored = NULL;
+	MgLink	   *link = mgrepl_link(server_of(text_to_cstring(PG_GETARG_TEXT_PP(0))));
+
+	mgrepl_atomic_install();
+	mgrepl_link_enter(link, GetCurrentTransactionNestLevel());
+	mgrepl_link_send(link, NULL, text_to_cstring(PG_GETARG_TEXT_PP(1)), true, &ignored);
+	PG_RETURN_VOID();
 }
 
 /* group_query_apart(group_name text, sql text, all_members boolean) returns setof text[] */

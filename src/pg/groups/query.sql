@@ -14,6 +14,13 @@ REVOKE ALL ON FUNCTION mgrepl.group_query(text, text, boolean) FROM PUBLIC;
 COMMENT ON FUNCTION mgrepl.group_query(text, text, boolean) IS
 'internal: runs SQL in a node group, as part of the current transaction';
 
+CREATE FUNCTION mgrepl.group_send(group_name text, sql text) RETURNS void
+LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_group_send';
+REVOKE ALL ON FUNCTION mgrepl.group_send(text, text) FROM PUBLIC;
+COMMENT ON FUNCTION mgrepl.group_send(text, text) IS
+'internal: starts a change in a node group, as part of the current transaction';
+
 CREATE FUNCTION mgrepl.group_query_apart(group_name text, sql text,
                                          all_members boolean DEFAULT false) RETURNS SETOF text[]
 LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 10

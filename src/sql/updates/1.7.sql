@@ -1,6 +1,7 @@
 
 DROP FUNCTION mgrepl.check_source(regclass, boolean);
 DROP FUNCTION mgrepl.group_ddl_check_trust(oid, oid);
+DROP FUNCTION mgrepl.move_list();
 
 -- Each GRANT above has recorded the object's whole ACL as the extension's own, which pg_dump omits.
 -- Remove the roles that an administrator has added.

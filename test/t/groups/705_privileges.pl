@@ -88,7 +88,7 @@ is($q->sql(1, q{SELECT string_agg(proname, ' ' ORDER BY proname) FROM pg_proc
 	WHERE pronamespace = 'mgrepl'::regnamespace AND has_function_privilege('team', oid, 'EXECUTE')
 		AND (prorettype = 'trigger'::regtype
 			OR proname ~ 'group|shard|move_|convert|query|doubt|deadlock|lock_waits|rebalance')}),
-	'cancel_deadlocked group_handler lock_waits move_list move_slots '
+	'cancel_deadlocked group_handler lock_waits move_report move_slots '
 	  . 'shard_of shard_schema shard_sql',
 	'the public functions are the reviewed ones');
 

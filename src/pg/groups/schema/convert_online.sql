@@ -37,12 +37,14 @@ SET lock_timeout = '2s' SET deadlock_timeout = '100ms' AS $$
 BEGIN
     EXECUTE format('LOCK %s IN SHARE UPDATE EXCLUSIVE MODE', string_agg(t::text, ',' ORDER BY i))
     FROM unnest(tables) WITH ORDINALITY u (t, i) JOIN pg_class ON oid = t WHERE relkind IN ('r', 'p');
+    PERFORM mgrepl.move_begin_pause(cardinality(ARRAY(SELECT DISTINCT unnest(tables))));
     PERFORM mgrepl.move_lock_tables(tables, mode);
 END $$;
 COMMENT ON FUNCTION mgrepl.convert_lock IS 'internal: locks tables and views without a long wait';
 
--- The next three functions are steps of the worker (steps.h).  This one stages the tables, and starts
--- logging their changes.  From then on, ddl.c refuses to change them.
+-- The next three functions are steps of the worker (steps.h), and moves use the last two as well.
+-- This one stages the tables, and starts logging their changes.  From then on, ddl.c refuses to
+-- change them.
 CREATE FUNCTION mgrepl.convert_begin(move_id text, tbl regclass, key text, shards integer,
     colocate_with regclass, cascade boolean) RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = 0 AS $$
@@ -96,9 +98,8 @@ DECLARE
     move_id text := 'mgrepl_move_' || replace(gen_random_uuid()::text, '-', '');
 BEGIN
     BEGIN
-        PERFORM mgrepl.convert_run_steps(format(
-            'SET TimeZone = %L; SELECT mgrepl.convert_begin(%L, %L, %L, %s, %L, %L)',
-            current_setting('TimeZone'), move_id, tbl, key, shards, colocate_with, cascade));
+        PERFORM mgrepl.convert_run_steps(format('SELECT mgrepl.convert_begin(%L, %L, %L, %s, %L, %L)',
+            move_id, tbl, key, shards, colocate_with, cascade));
     EXCEPTION WHEN OTHERS THEN
         BEGIN
             PERFORM mgrepl.convert_run_steps(format('SELECT mgrepl.convert_abandon(%L, NULL)', move_id));
@@ -160,7 +161,7 @@ BEGIN
     PERFORM mgrepl.convert_catch_up(m) WHERE mgrepl.move_backlog(m) BETWEEN 1 AND 4000;
     PERFORM mgrepl.in_groups(stop_log);
     IF mgrepl.move_backlog(m) > 0 THEN
-        RAISE lock_not_available;
+        RAISE lock_not_available USING MESSAGE = 'too many changes remain';
     END IF;
     PERFORM mgrepl.convert_send_constraints(tables, false);
     PERFORM mgrepl.convert_replace(tables, NULL);

@@ -5,11 +5,13 @@
 -- also updates this row, so a crash or a restore point always finds a move between two steps.
 --
 --   prepare    Create empty shards in the target.  Start logging row changes in the source.
---   copy       Copy the rows of one snapshot, in batches.
+--   copy       Copy the rows in batches; see move_copy.sql.
 --   catch up   Apply the net effect of the logged changes.
 --   switch     Lock the tables, apply the rest, and replace the foreign tables.
 --   undo       Replaces "switch" if the move was interrupted.
 --   clean up   Drop the copy that is no longer used.
+--
+-- A step that blocks the tables has a deadline (pause.h), and a worker repeats it (steps.h).
 --
 -- The target enforces all constraints throughout, because validating them at the end would block
 -- writers.  Unique and foreign keys contain the shard key, so the changes of any set of shard keys
@@ -35,7 +37,8 @@ COMMENT ON FUNCTION mgrepl.move_query IS 'internal: runs SQL in a node group, or
 
 -- Expands a template for each table of a move.  The arguments are: 1 position, 2 shard (in a
 -- conversion: table), 3 shard key, 4 its equality operator, 5 log, 6 parent, 7 and 8 the plain and
--- qualified name of the discarded shard, 9 the plain name of the table, 10 the number of shards.
+-- qualified name of the discarded shard, 9 the plain name of the table, 10 the number of shards,
+-- 11 the shard, also in a conversion.
 CREATE FUNCTION mgrepl.move_sql(m record, template text, separator text DEFAULT ';',
                                 only_table integer DEFAULT NULL) RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
@@ -45,7 +48,8 @@ BEGIN
                 CASE WHEN m.source IS NULL THEN t.name ELSE format('%I.%I', schema, n[2]) END,
                 quote_ident(a.attname), format('OPERATOR(%s.=)', o.opcnamespace::regnamespace),
                 m.log, t.name, discarded, format('%I.%s', schema, discarded), quote_ident(n[2]),
-                split_part(m.colocation, '/', 1)), separator ORDER BY t.i)
+                split_part(m.colocation, '/', 1), format('%I.%I', schema, n[2])),
+                separator ORDER BY t.i)
         FROM unnest(m.tables) WITH ORDINALITY t (name, i)
         JOIN pg_partitioned_table p ON p.partrelid =
             CASE WHEN m.source IS NULL THEN mgrepl.convert_staged_name(t.name) ELSE t.name END::regclass
@@ -107,7 +111,7 @@ BEGIN
             EXIT;
         EXCEPTION WHEN lock_not_available THEN
             IF clock_timestamp() > deadline THEN
-                RAISE;
+                RAISE lock_not_available USING MESSAGE = format('could not lock table %s', tbl);
             END IF;
             tables := tbl || array_remove(tables, tbl);
         END;
@@ -115,13 +119,31 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION mgrepl.move_lock_tables IS 'internal: locks tables without a long wait';
 
+CREATE FUNCTION mgrepl.move_begin_pause(tables integer) RETURNS void
+LANGUAGE C STRICT AS 'MODULE_PATHNAME', 'mgrepl_move_begin_pause';
+COMMENT ON FUNCTION mgrepl.move_begin_pause IS 'internal: limits this transaction''s waits for groups';
+
 CREATE FUNCTION mgrepl.move_lock(m record, mode text) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    tables regclass[] := ARRAY(SELECT table_name FROM mgrepl.shards
+        WHERE colocation = m.colocation AND shard = m.shard ORDER BY 1);
 BEGIN
-    PERFORM mgrepl.move_lock_tables(ARRAY(SELECT table_name FROM mgrepl.shards
-        WHERE colocation = m.colocation AND shard = m.shard ORDER BY 1), mode);
+    PERFORM mgrepl.move_begin_pause(cardinality(tables));
+    PERFORM mgrepl.move_lock_tables(tables, mode);
 END $$;
 COMMENT ON FUNCTION mgrepl.move_lock IS 'internal: locks the tables of a move';
+
+-- Waits for a group's maintenance of the shards while no client is blocked yet.  Autovacuum, which
+-- is likely after the copy, yields only to a wait of deadlock_timeout.
+CREATE FUNCTION mgrepl.move_stop_vacuum(m record, groups text[]) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' AS $$
+BEGIN
+    PERFORM mgrepl.group_query(g,
+        format('LOCK %s IN SHARE UPDATE EXCLUSIVE MODE', mgrepl.move_sql(m, '%2$s', ',')), true)
+    FROM unnest(groups) g;
+END $$;
+COMMENT ON FUNCTION mgrepl.move_stop_vacuum IS 'internal: excludes maintenance from a move''s shards';
 
 -- concat() uses a row's output function, whereas a cast could call a function of the table's owner.
 CREATE FUNCTION mgrepl.move_start_log(m record, group_name text, condition text) RETURNS void
@@ -152,7 +174,12 @@ CREATE FUNCTION mgrepl.move_apply(m record, changes text, keys text) RETURNS voi
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     statement text;
+    affected text;
+    changed integer[] := ARRAY(SELECT DISTINCT t FROM json_to_recordset(changes::json) x (t int));
 BEGIN
+    IF changed = '{}' THEN
+        RETURN;
+    END IF;
     SELECT string_agg(format($sql$,
         c%1$s AS MATERIALIZED (
             SELECT (min(r) FILTER (WHERE n < 0))::%2$s AS o, abs(sum(n)) AS n,
@@ -172,9 +199,10 @@ BEGIN
         $sql$, t.i, mgrepl.move_sql(m, '%2$s', '', t.i::int), coalesce(k.identity, 'r'),
         coalesce(k.matches, mgrepl.move_sql(m,
             's.%3$s %4$s (c.o).%3$s AND (s.*)::text = c.o::text', '', t.i::int)),
-        a.names, a.new_values), '')
-    INTO statement
-    FROM unnest(m.tables) WITH ORDINALITY t (name, i),
+        a.names, a.new_values), ''),
+        string_agg(format('(SELECT count(*) FROM d%1$s) + (SELECT count(*) FROM u%1$s)', t.i), '+')
+    INTO statement, affected
+    FROM (SELECT m.tables[i], i FROM unnest(changed) i) t (name, i),
     LATERAL (SELECT string_agg(quote_ident(attname), ','),
                     string_agg(format('(c.v).%I', attname), ',')
              FROM pg_attribute WHERE attrelid = t.name::regclass AND attnum > 0
@@ -191,8 +219,7 @@ BEGIN
     IF (SELECT r[1]::bigint <> 0 FROM mgrepl.group_query(m.target, format($sql$
         SET CONSTRAINTS ALL IMMEDIATE;
         WITH c AS MATERIALIZED (SELECT * FROM json_to_recordset(%L) x (t int, r text, n int)) %s
-        SELECT %s + coalesce(sum(n), 0) FROM c WHERE n < 0$sql$, changes, statement,
-        mgrepl.move_sql(m, '(SELECT count(*) FROM d%1$s) + (SELECT count(*) FROM u%1$s)', '+')),
+        SELECT %s + coalesce(sum(n), 0) FROM c WHERE n < 0$sql$, changes, statement, affected),
         true) r)
     THEN
         RAISE integrity_constraint_violation;
@@ -205,50 +232,6 @@ EXCEPTION WHEN integrity_constraint_violation THEN
         format('INSERT INTO %s SELECT unnest(%L::int[])', m.log, keys), true);
 END $$;
 COMMENT ON FUNCTION mgrepl.move_apply IS 'internal: applies changes to the target of a move';
-
--- Copies a batch of about 1 MB.  Returns the number of rows, or null at the end.
-CREATE FUNCTION mgrepl.move_copy(m record) RETURNS bigint
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-    batch text[];
-    scope record;
-BEGIN
-    -- The cursor also returns the log entries that its snapshot contains.  Referenced tables come
-    -- first.  If the references form a cycle, all rows of a shard key are in the same batch.
-    -- A transaction that declares such a cursor cannot be prepared, so a group commits at once.
-    IF m.rows_copied IS NULL OR m.source IS NULL AND m.id NOT IN (SELECT name FROM pg_cursors) THEN
-        scope := mgrepl.move_scope(m);
-        PERFORM mgrepl.move_query(m.source, format($sql$
-            DECLARE %s NO SCROLL CURSOR WITH HOLD FOR
-            SELECT json_agg(x) FILTER (WHERE t > 0), array_agg(DISTINCT k),
-                count(*) FILTER (WHERE t > 0), json_agg(x) FILTER (WHERE t = 0)
-            FROM (SELECT *, 1 AS n, sum(octet_length(r) + 100) OVER (ORDER BY %s) / 1000000 AS b
-                  FROM (SELECT 0 AS t, k, id::text AS r FROM %s WHERE %s UNION ALL %s) u) x
-            GROUP BY b ORDER BY b %s$sql$,
-            m.id, CASE WHEN m.cyclic THEN 'k' ELSE 't ROWS UNBOUNDED PRECEDING' END, m.log,
-            scope.of_log, mgrepl.move_rows_sql(m, scope.of_rows),
-            CASE WHEN m.source IS NOT NULL THEN '; COMMIT AND CHAIN' END), false);
-    END IF;
-    BEGIN
-        SELECT r INTO batch FROM mgrepl.move_query(m.source, 'FETCH ' || m.id, false) r;
-    EXCEPTION WHEN invalid_cursor_name THEN
-        RAISE 'connection to group "%" was lost during the move', m.source
-            USING ERRCODE = 'connection_failure', HINT = 'Repeat the command.';
-    END;
-    IF NOT FOUND THEN
-        PERFORM mgrepl.move_query(m.source, 'CLOSE ' || m.id, false);
-        PERFORM mgrepl.group_query(m.target, string_agg(
-            format('ANALYZE %I.%I', mgrepl.shard_schema(n[1], m.shard), n[2]), ';'), false)
-        FROM unnest(m.tables) t, parse_ident(t) n;
-        RETURN NULL;
-    END IF;
-    PERFORM mgrepl.move_query(m.source, format('DELETE FROM %s WHERE (k, id) IN
-        (SELECT * FROM json_to_recordset(%L) x (k int, r uuid))', m.log, batch[4]), true)
-    WHERE batch[4] IS NOT NULL;
-    PERFORM mgrepl.move_apply(m, batch[1], batch[2]);
-    RETURN batch[3];
-END $$;
-COMMENT ON FUNCTION mgrepl.move_copy IS 'internal: copies a batch of rows';
 
 CREATE FUNCTION mgrepl.move_backlog(m record) RETURNS bigint
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -329,12 +312,16 @@ CREATE FUNCTION mgrepl.move_advance(m record, groups text[], copied bigint) RETU
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     began timestamptz := clock_timestamp();
+    create_shards text;
+    backlog bigint;
 BEGIN
     CASE m.phase
     WHEN 'prepare' THEN
+        create_shards := string_agg(mgrepl.shard_sql(s, s.table_name), ';')
+            FROM mgrepl.shards s WHERE (s.colocation, s.shard) = (m.colocation, m.shard);
+        PERFORM mgrepl.move_stop_vacuum(m, ARRAY[m.source]);
         PERFORM mgrepl.move_lock(m, 'EXCLUSIVE');
-        PERFORM mgrepl.group_query(m.target, mgrepl.shard_sql(s, s.table_name), true)
-        FROM mgrepl.shards s WHERE (s.colocation, s.shard) = (m.colocation, m.shard);
+        PERFORM mgrepl.group_send(m.target, create_shards);
         PERFORM mgrepl.move_start_log(m, m.source, 'true');
         PERFORM mgrepl.move_start_log(m, m.target, 'pg_trigger_depth() > 0');
         m.phase := 'copy';
@@ -350,26 +337,34 @@ BEGIN
     WHEN 'switch', 'undo' THEN
         -- With any advisory lock, the groups commit before the waiting statements continue.
         PERFORM pg_try_advisory_xact_lock_shared(hashtextextended(m.id, 0));
+        PERFORM mgrepl.move_stop_vacuum(m, groups);
         PERFORM mgrepl.move_lock(m, 'ACCESS EXCLUSIVE');
 
         -- This waits for prepared transactions, and for cascades from reference tables.
-        PERFORM mgrepl.group_query(g, mgrepl.move_sql(m, 'LOCK %2$s'), true)
+        PERFORM mgrepl.group_send(g, 'LOCK ' || mgrepl.move_sql(m, '%2$s', ','))
         FROM unnest(groups) g;
         IF m.phase = 'switch' THEN
-            PERFORM mgrepl.move_catch_up(m) WHERE mgrepl.move_backlog(m) BETWEEN 1 AND 4000;
-            IF mgrepl.move_backlog(m) > 0 THEN
-                RAISE lock_not_available;
+            backlog := mgrepl.move_backlog(m);
+            IF backlog BETWEEN 1 AND 4000 THEN
+                PERFORM mgrepl.move_catch_up(m);
+                backlog := mgrepl.move_backlog(m);
             END IF;
-            PERFORM mgrepl.place_shard(t::regclass, m.shard, m.target) FROM unnest(m.tables) t;
+            IF backlog > 0 THEN
+                RAISE lock_not_available USING MESSAGE = 'too many changes remain';
+            END IF;
         END IF;
 
         -- The new name stops a query node that has lost its locks and missed the switch.
         -- Renaming the other copy and back makes older snapshots fail; see snapshot.c.
         m.discard := CASE m.phase WHEN 'switch' THEN m.source ELSE m.target END;
-        PERFORM mgrepl.group_query(g, mgrepl.move_sql(m,
+        PERFORM mgrepl.group_send(g, mgrepl.move_sql(m,
             'DROP TRIGGER mgrepl_move ON %2$s; ALTER TABLE %2$s RENAME TO %7$s' ||
-            CASE g WHEN m.discard THEN '' ELSE '; ALTER TABLE %8$s RENAME TO %9$s' END), true)
+            CASE g WHEN m.discard THEN '' ELSE '; ALTER TABLE %8$s RENAME TO %9$s' END))
         FROM unnest(groups) g;
+
+        -- The groups work meanwhile.
+        PERFORM mgrepl.place_shard(t::regclass, m.shard, m.target) FROM unnest(m.tables) t
+        WHERE m.phase = 'switch';
         m.phase := 'clean up';
         m.backlog := 0;
     WHEN 'clean up' THEN
@@ -394,14 +389,24 @@ DECLARE
     copied bigint;
     pause integer := 0;
     place text;
+    began_in text;
 BEGIN
+    IF mgrepl.move_progress_setup() THEN
+        RETURN 0;
+    END IF;
     SELECT * INTO m FROM mgrepl_groups.moves WHERE id = move_id FOR UPDATE;
     IF NOT FOUND OR abandon AND m.phase = 'prepare' AND m.source IS NOT NULL THEN
-        DELETE FROM mgrepl_groups.moves WHERE id = move_id;
+        PERFORM mgrepl.move_forget(move_id);
         RETURN NULL;
-    ELSIF abandon AND m.phase <> 'clean up' THEN
+    END IF;
+
+    -- Release 1.6 copies in another order, and records no position.
+    INSERT INTO mgrepl_groups.move_progress (id) VALUES (move_id) ON CONFLICT DO NOTHING;
+    IF FOUND AND m.phase = 'copy' AND m.rows_copied IS NOT NULL OR abandon AND m.phase <> 'clean up'
+    THEN
         m.phase := 'undo';
     END IF;
+    began_in := m.phase;
     groups := ARRAY(SELECT g.name FROM mgrepl.groups g
         WHERE CASE WHEN m.source IS NULL THEN m.phase <> 'undo' ELSE g.name IN (m.source, m.target) END);
 
@@ -409,10 +414,13 @@ BEGIN
     IF EXISTS (SELECT FROM unnest(groups) g, mgrepl.group_query(g, format('SET LOCAL jit = off;
         SELECT 1 FROM pg_prepared_xacts WHERE split_part(gid, '':'', 6) = %L', pg_backend_pid()), false))
     THEN
+        UPDATE mgrepl_groups.moves SET phase = m.phase, updated = clock_timestamp()
+        WHERE id = move_id AND NOT abandon;
+        PERFORM mgrepl.move_note_wait(move_id, 'the previous step is still in doubt');
         RETURN 1;
     END IF;
 
-    -- A FETCH cannot be rolled back, so it is never retried.
+    -- A group cannot declare the cursor in a subtransaction.
     copied := CASE m.phase WHEN 'copy' THEN mgrepl.move_copy(m) END;
     SET LOCAL lock_timeout = '150ms';
     BEGIN
@@ -428,14 +436,19 @@ BEGIN
         GET STACKED DIAGNOSTICS place = PG_EXCEPTION_CONTEXT;
         RAISE LOG 'mgrepl: phase "%" of table % will be repeated: %', m.phase, m.table_name, SQLERRM
             USING DETAIL = split_part(place, chr(10), 1);
+        PERFORM mgrepl.move_note_wait(move_id,
+            coalesce('could not lock a table in ' || substring(place, '^node group ".*?"'), SQLERRM));
         m.phase := replace(m.phase, 'switch', 'catch up');
         m.retries := m.retries + 1;
-        pause := least(m.retries / 2 + 1, 5);
+        pause := mgrepl.move_back_off(m.retries);
     END;
     IF m.phase IS NULL THEN
-        DELETE FROM mgrepl_groups.moves WHERE id = move_id;
+        PERFORM mgrepl.move_forget(move_id);
         RETURN NULL;
     END IF;
+
+    -- The obstacle of a switch remains while the move catches up again.
+    PERFORM mgrepl.move_note_wait(move_id, NULL) WHERE pause = 0 AND began_in <> 'catch up';
     UPDATE mgrepl_groups.moves
     SET phase = m.phase, shard = m.shard, target = m.target, tables = m.tables, discard = m.discard,
         rows_copied = m.rows_copied, backlog = m.backlog, retries = m.retries,
@@ -444,6 +457,36 @@ BEGIN
     RETURN pause;
 END $$;
 COMMENT ON FUNCTION mgrepl.move_step IS 'internal: runs the next step of a move';
+
+CREATE FUNCTION mgrepl.move_back_off(retries integer) RETURNS integer
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+    SELECT least(retries / 2 + 1, 5)
+$$;
+COMMENT ON FUNCTION mgrepl.move_back_off IS 'internal: the seconds to wait after a failed step';
+
+-- The worker (steps.h) calls this after a step was rolled back.  "step" is its SQL, which names the
+-- move.  Returns the seconds to pause, or null if there is no work yet that a retry would save.
+CREATE FUNCTION mgrepl.move_failed(step text, reason text, has_paused boolean) RETURNS integer
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    m record;
+BEGIN
+    UPDATE mgrepl_groups.moves
+    SET phase = replace(phase, 'switch', 'catch up'), retries = retries + 1, updated = clock_timestamp()
+    WHERE id = substring(step, '''(mgrepl_move_[0-9a-f]+)''') AND (phase <> 'prepare' OR has_paused)
+    RETURNING * INTO m;
+    IF NOT FOUND THEN
+        RETURN CASE WHEN has_paused THEN 3 END;
+    END IF;
+    RAISE LOG 'mgrepl: phase "%" of table % will be repeated: %', m.phase, m.table_name, reason;
+    PERFORM mgrepl.move_progress_setup();
+    INSERT INTO mgrepl_groups.move_progress (id) SELECT m.id WHERE m.phase = 'prepare'
+    ON CONFLICT DO NOTHING;
+    PERFORM mgrepl.move_note_wait(m.id,
+        reason || CASE WHEN has_paused THEN ', or exceeded mgrepl.max_move_pause' ELSE '' END);
+    RETURN mgrepl.move_back_off(m.retries);
+END $$;
+COMMENT ON FUNCTION mgrepl.move_failed IS 'internal: records that a step will be repeated';
 
 -- Without cycles, a table reaches more tables by foreign keys than any table that it references.
 CREATE FUNCTION mgrepl.move_order(members regclass[], OUT tables text[], OUT referenced text[],
@@ -502,23 +545,25 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION mgrepl.move_begin IS 'internal: records a move';
 
+CREATE PROCEDURE mgrepl.move_run_steps(first text)
+LANGUAGE C AS 'MODULE_PATHNAME', 'mgrepl_run_steps_in_procedure';
+COMMENT ON PROCEDURE mgrepl.move_run_steps IS 'internal: commits, then runs transactions in a worker';
+
 -- A procedure that commits cannot have a fixed search_path, so these two qualify every name.
 CREATE PROCEDURE mgrepl.move_shard(tbl regclass, shard integer, to_group text)
 LANGUAGE plpgsql AS $$
 DECLARE
     m pg_catalog.record;
-    pause integer;
 BEGIN
     COMMIT;
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
     LOOP
         m := mgrepl.move_begin(tbl, shard, to_group);
-        LOOP
-            COMMIT AND CHAIN;
-            PERFORM pg_catalog.pg_sleep(pause);
-            pause := mgrepl.move_step(m.move_id, m.abandon);
-            EXIT WHEN pause IS NULL;
-        END LOOP;
+        IF m.move_id IS NOT NULL THEN
+            CALL mgrepl.move_run_steps(pg_catalog.format(
+                CASE WHEN m.abandon THEN 'SELECT mgrepl.convert_abandon(%L, NULL)'
+                ELSE 'SELECT mgrepl.convert_continue(%L)' END, m.move_id));
+        END IF;
         COMMIT AND CHAIN;
         EXIT WHEN NOT m.abandon;
     END LOOP;
@@ -567,33 +612,9 @@ END $$;
 COMMENT ON PROCEDURE mgrepl.rebalance IS
 'moves shards until all groups have equally many, and the group to drain has none';
 
-CREATE FUNCTION mgrepl.move_list()
-RETURNS TABLE (table_name text, shard integer, source text, target text, phase text,
-    rows_copied bigint, backlog bigint, retries integer, started timestamptz, updated timestamptz)
-LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-    IF EXISTS (SELECT FROM mgrepl.groups) THEN
-        RETURN QUERY SELECT m.table_name, m.shard, m.source, m.target, m.phase, m.rows_copied,
-            m.backlog, m.retries, m.started, m.updated FROM mgrepl_groups.moves m;
-    END IF;
-END $$;
-COMMENT ON FUNCTION mgrepl.move_list IS 'internal: the rows of mgrepl.moves';
-CREATE VIEW mgrepl.moves AS SELECT * FROM mgrepl.move_list();
-COMMENT ON VIEW mgrepl.moves IS 'the progress of shard moves';
-COMMENT ON COLUMN mgrepl.moves.table_name IS 'table whose shard moves';
-COMMENT ON COLUMN mgrepl.moves.shard IS 'number of the shard';
-COMMENT ON COLUMN mgrepl.moves.source IS 'group that it leaves; null while a table is being sharded';
-COMMENT ON COLUMN mgrepl.moves.target IS 'group that receives it';
-COMMENT ON COLUMN mgrepl.moves.phase IS 'current step';
-COMMENT ON COLUMN mgrepl.moves.rows_copied IS 'rows copied so far';
-COMMENT ON COLUMN mgrepl.moves.backlog IS 'changes that remain to be copied';
-COMMENT ON COLUMN mgrepl.moves.retries IS 'number of repeated attempts';
-COMMENT ON COLUMN mgrepl.moves.started IS 'start of the move';
-COMMENT ON COLUMN mgrepl.moves.updated IS 'time of the last progress';
-GRANT SELECT ON mgrepl.moves TO PUBLIC;
-
 REVOKE ALL ON ROUTINE mgrepl.move_sql, mgrepl.move_lock, mgrepl.move_start_log, mgrepl.move_apply,
-    mgrepl.move_copy, mgrepl.move_backlog, mgrepl.move_catch_up, mgrepl.move_discard,
+    mgrepl.move_backlog, mgrepl.move_catch_up, mgrepl.move_discard,
     mgrepl.move_step, mgrepl.move_begin, mgrepl.move_shard, mgrepl.move_choose, mgrepl.rebalance,
     mgrepl.move_query, mgrepl.move_scope, mgrepl.move_lock_tables, mgrepl.move_advance,
-    mgrepl.move_order, mgrepl.move_rows_sql FROM PUBLIC;
+    mgrepl.move_order, mgrepl.move_rows_sql, mgrepl.move_begin_pause, mgrepl.move_stop_vacuum,
+    mgrepl.move_back_off, mgrepl.move_failed, mgrepl.move_run_steps FROM PUBLIC;

@@ -1,0 +1,117 @@
+
+-- The phase "copy" of a move; see move.sql ---------------------------------------
+--
+-- A cursor in the source has the batches of one snapshot.  It also has the log entries which that
+-- snapshot contains, and they are deleted with their batch.  A step fetches its batch by number, so
+-- it can be repeated.
+--
+-- The batches are ordered by the hash of the shard key.  Different keys need not come from the same
+-- snapshot.  So if the cursor is lost with its member, a new one continues at the last key.
+
+-- Declares the cursor.  Returns the change in the number of copied rows.
+CREATE FUNCTION mgrepl.move_copy_open(m record, from_key integer) RETURNS bigint
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    scope record := mgrepl.move_scope(m);
+    name text := 'mgrepl_copy_' || replace(gen_random_uuid()::text, '-', '');
+    deleted bigint;
+BEGIN
+    PERFORM mgrepl.move_query(m.source, 'CLOSE ' || r[1], false)
+    FROM mgrepl.move_query(m.source,
+        'SELECT name FROM pg_cursors WHERE name ~ ''^mgrepl_copy_[0-9a-f]+$''', false) r;
+
+    -- Within a key, referenced tables come first.  If the references form a cycle, all rows of a key
+    -- are in the same batch.  A batch has about 1 MB, because a larger one delays the target's commits.
+    -- A transaction that declares such a cursor cannot be prepared, so a group commits at once.
+    PERFORM mgrepl.move_query(m.source, format($sql$
+        DECLARE %s SCROLL CURSOR WITH HOLD FOR
+        SELECT array_agg(t) FILTER (WHERE t > 0), array_agg(r) FILTER (WHERE t > 0),
+            json_agg(json_build_object('k', k, 'id', r)) FILTER (WHERE t = 0),
+            array_agg(DISTINCT k), max(k), max(rows_so_far)
+        FROM (SELECT *, sum(octet_length(r) + 100) OVER w / 1000000 AS b,
+                  count(*) FILTER (WHERE t > 0) OVER w AS rows_so_far
+              FROM (SELECT 0 AS t, k, id::text AS r FROM %s WHERE %s UNION ALL %s) u WHERE %s
+              WINDOW w AS (ORDER BY %s)) x
+        GROUP BY b ORDER BY b %s$sql$,
+        name, m.log, scope.of_log, mgrepl.move_rows_sql(m, scope.of_rows),
+        coalesce('k >= ' || from_key, 'true'),
+        CASE WHEN m.cyclic THEN 'k' ELSE 'k, t ROWS UNBOUNDED PRECEDING' END,
+        CASE WHEN m.source IS NOT NULL THEN '; COMMIT AND CHAIN' END), false);
+
+    -- The target can have a part of the last key.
+    IF from_key IS NOT NULL THEN
+        SELECT r[1] INTO deleted FROM mgrepl.group_query(m.target, format('WITH %s SELECT %s',
+            mgrepl.move_sql(m, 'd%1$s AS (DELETE FROM %11$s WHERE hash_array(ARRAY[%3$s]) = '
+                || from_key || ' RETURNING 1)', ','),
+            mgrepl.move_sql(m, '(SELECT count(*) FROM d%1$s)', '+')), true) r;
+    END IF;
+    UPDATE mgrepl_groups.move_progress SET cursor_name = name, batch = 0 WHERE id = m.id;
+    RETURN -coalesce(deleted, 0);
+END $$;
+COMMENT ON FUNCTION mgrepl.move_copy_open IS 'internal: starts or resumes the copy of a shard';
+
+-- Inserts rows into the target.  If they violate a constraint, their keys are logged there instead.
+CREATE FUNCTION mgrepl.move_copy_insert(m record, tables integer[], row_texts text, keys text)
+RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    inserts text := string_agg(format($sql$,
+            i%1$s AS (INSERT INTO %2$s (%3$s)
+                      SELECT %4$s FROM (SELECT r::%2$s AS v FROM c WHERE t = %1$s OFFSET 0) c)$sql$,
+            t, mgrepl.move_sql(m, '%11$s', '', t), mgrepl.stored_columns(m.tables[t]::regclass),
+            mgrepl.stored_columns(m.tables[t]::regclass, '(c.v).')), '')
+        FROM (SELECT DISTINCT unnest(tables)) u (t);
+BEGIN
+    -- The session keeps the plans of foreign key checks, which it makes while the shards are small.
+    PERFORM mgrepl.group_query(m.target, format($sql$
+        SET LOCAL enable_seqscan = off; SET CONSTRAINTS ALL IMMEDIATE;
+        WITH c (t, r) AS MATERIALIZED (SELECT * FROM unnest(%L::int[], %L::text[])) %s SELECT$sql$,
+        tables, row_texts, inserts), true);
+EXCEPTION WHEN integrity_constraint_violation THEN
+    PERFORM mgrepl.group_query(m.target,
+        format('INSERT INTO %s SELECT unnest(%L::int[])', m.log, keys), true);
+END $$;
+COMMENT ON FUNCTION mgrepl.move_copy_insert IS 'internal: inserts a batch into the target of a move';
+
+-- Does the next step of copying a shard.  Returns the number of added rows, or null at the end.
+CREATE FUNCTION mgrepl.move_copy(m record) RETURNS bigint
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    p record;
+    fetched text[];
+BEGIN
+    SELECT * INTO STRICT p FROM mgrepl_groups.move_progress WHERE id = m.id;
+    IF NOT EXISTS (SELECT FROM mgrepl.move_query(m.source,
+        format('SELECT 1 FROM pg_cursors WHERE name = %L', p.cursor_name), false))
+    THEN
+        RETURN mgrepl.move_copy_open(m, p.last_key);
+    END IF;
+
+    -- A conversion extrapolates from the shards that it has read.
+    IF p.batch = 0 THEN
+        SELECT r INTO fetched FROM mgrepl.move_query(m.source, 'FETCH LAST ' || p.cursor_name, false) r;
+        p.rows_total := coalesce(m.rows_copied, 0) + coalesce(fetched[6]::bigint, 0);
+        IF m.source IS NULL THEN
+            p.rows_total := p.rows_total * split_part(m.colocation, '/', 1)::integer / (m.shard + 1);
+        END IF;
+    END IF;
+    SELECT r INTO fetched FROM mgrepl.move_query(m.source,
+        format('FETCH ABSOLUTE %s %s', p.batch + 1, p.cursor_name), false) r;
+    IF NOT FOUND THEN
+        PERFORM mgrepl.group_query(m.target, mgrepl.move_sql(m, 'ANALYZE %11$s'), false);
+        PERFORM mgrepl.move_query(m.source, 'CLOSE ' || p.cursor_name, false);
+        UPDATE mgrepl_groups.move_progress
+        SET cursor_name = NULL, last_key = NULL, rows_total = p.rows_total WHERE id = m.id;
+        RETURN NULL;
+    END IF;
+    PERFORM mgrepl.move_query(m.source, format('DELETE FROM %s WHERE (k, id) IN
+        (SELECT * FROM json_to_recordset(%L) x (k int, id uuid))', m.log, fetched[3]), true)
+    WHERE fetched[3] IS NOT NULL;
+    PERFORM mgrepl.move_copy_insert(m, fetched[1]::integer[], fetched[2], fetched[4])
+    WHERE fetched[1] IS NOT NULL;
+    UPDATE mgrepl_groups.move_progress
+    SET batch = p.batch + 1, last_key = fetched[5]::integer, rows_total = p.rows_total WHERE id = m.id;
+    RETURN coalesce(cardinality(fetched[1]::integer[]), 0);
+END $$;
+COMMENT ON FUNCTION mgrepl.move_copy IS 'internal: copies a batch of rows';
+
+REVOKE ALL ON FUNCTION mgrepl.move_copy_open, mgrepl.move_copy_insert, mgrepl.move_copy FROM PUBLIC;
