@@ -1,6 +1,6 @@
 # test/bench/groups.pl - CPU time and data of each node, with and without node groups.
 #
-# bench.pl calls it, if BENCH_FILTER matches "groups", "groups bulk" or "routing".
+# bench.pl calls it, if BENCH_FILTER matches "groups", "groups bulk", "groups move" or "routing".
 #
 # All servers share one machine, so
 # throughput says nothing about sharding.  Instead, each layout gets the same transactions at the
@@ -320,6 +320,48 @@ SQL
 			(map { $_ => sprintf '%.0f', $median->{$_} } qw(query_us data_us tps)),
 			$protocol eq 'prepared' ? @verdict : ());
 	}
+	return;
+}
+
+# Moves a shard of BENCH_MB megabytes with its indexes, while clients update it and another shard.
+sub measure_move
+{
+	my ($work) = @_;
+	my $bytes   = ($ENV{BENCH_MB} || 35) * 1024 * 1024;
+	my $tables  = $ENV{BENCH_TABLES} || 2;
+	my @clusters = (groups_cluster('movequery'), map { make_group("move$_") } 1, 2);
+	my $layout  = make_layout($work, @clusters);
+	my ($front, $source) = ($layout->{front}[0], $layout->{groups}[0][0]);
+	my @servers = map { @$_ } @$layout{qw(query data)};
+	my $size    = q{SELECT sum(pg_total_relation_size(oid)) FROM pg_class
+		WHERE relnamespace = 'mgrepl_s0_public'::regnamespace AND relkind = 'r'};
+
+	query($front, "CREATE TABLE entry$_ (customer int, kind int, id bigint, note text, PRIMARY KEY (customer, id),
+		FOREIGN KEY (customer, kind) REFERENCES account)") for 2 .. $tables;
+	for (my $round = 0; query($source, $size) < $bytes; $round++)
+	{
+		query($source, 'INSERT INTO entry' . (2 + $round % ($tables - 1)) . " SELECT customer, kind, 10 * $round + g,
+			repeat(md5(g::text), 2) FROM mgrepl_s0_public.account, generate_series(0, 9) g WHERE kind = 1");
+	}
+	query($_, 'VACUUM ANALYZE') for map { @$_ } @{ $layout->{groups} };
+	my $mb   = query($source, $size) / 1024 / 1024;
+	my $rows = sum0(map { query($source, "SELECT count(*) FROM mgrepl_s0_public.$_") } 'account', map { "entry$_" } 2 .. $tables);
+
+	my $log     = "$work/pgbench_log.move";
+	my $script  = transfer_script("$work/move.sql", "random(1, $customers)", ':payer');
+	my @pgbench = load_begin([ '-R', 20 / $nodes, '-f', "'$script'" ], $nodes, $layout->{front}, 86_400, $log);
+
+	sleep $warm_up_s;
+	my ($began, $before) = (time, groups_cpu(@servers));
+	query($front, q{CALL mgrepl.move_shard('account', 0, 'g1')});
+	my ($took, $cpu) = (time - $began, groups_cpu(@servers) - $before);
+	sleep $warm_up_s;
+	kill 'ALRM', map { $_->{pid} } @pgbench;
+	die "transfers have failed during the move\n" if (load_end(@pgbench))[3];
+	my $longest = (read_turns({ log => $log, turns => [ [ $began, time ] ] }))[-1] / 1000;
+	print json(figure => 'groups_move', mb => sprintf('%.0f', $mb), rows => $rows, tables => $tables,
+		seconds => sprintf('%.1f', $took), cpu_s => sprintf('%.1f', $cpu), longest_s => sprintf('%.2f', $longest),
+		target => 'longest_s <= 2', met => $longest <= 2 ? 'yes' : 'no');
 	stop(reverse @$_) for @clusters;
 	return;
 }
@@ -330,6 +372,7 @@ sub measure_groups
 
 	measure_bulk($work) if 'groups bulk' =~ ($ENV{BENCH_FILTER} || '.');
 	measure_routing($work) if 'routing' =~ ($ENV{BENCH_FILTER} || '.');
+	measure_move($work) if 'groups move' =~ ($ENV{BENCH_FILTER} || '.');
 	return if 'groups' !~ ($ENV{BENCH_FILTER} || '.');
 	my ($whole, $query) = map { groups_cluster($_) } qw(unsharded query);
 	my @groups = map { make_group("group$_") } 1 .. 4;

@@ -99,7 +99,7 @@ my $first_rows = $target->sql(1, 'SELECT DISTINCT xmin::text FROM mgrepl_s0_publ
 $target->sql(1, 'CREATE TRIGGER copy AFTER INSERT ON mgrepl_s0_public.entry EXECUTE FUNCTION stall_row()');
 stall_at('copy');
 continue_move();
-wait_stalled('INSERT');
+wait_stalled('unnest');
 $source->kill_node(1);
 $source->start_node(1);
 $source->wait_synced(1);

@@ -478,7 +478,7 @@ BEGIN
     IF NOT FOUND THEN
         RETURN CASE WHEN has_paused THEN 3 END;
     END IF;
-    RAISE LOG 'mgrepl: phase "%" of table % will be repeated: %', m.phase, m.table_name, reason;
+    RAISE LOG 'mgrepl: a step of the move of table % will be repeated: %', m.table_name, reason;
     PERFORM mgrepl.move_progress_setup();
     INSERT INTO mgrepl_groups.move_progress (id) SELECT m.id WHERE m.phase = 'prepare'
     ON CONFLICT DO NOTHING;

@@ -131,15 +131,19 @@ complete_step(const char *sql)
 		char	   *next = try_step(sql, &error);
 		int64		pause_ms = mgrepl_pause_take_ms();
 
+		if (next == NULL)
+		{
+			give_up_us = pause_ms >= 0 ? PG_INT64_MAX :
+				Min(give_up_us, mgrepl_now_us() + PATIENCE_MS * INT64CONST(1000));
+			if (mgrepl_now_us() > give_up_us || !back_off(sql, error, pause_ms >= 0))
+				ReThrowError(error);
+			FreeErrorData(error);
+		}
+
 		/* Other sessions get at least two thirds of the time. */
 		sleep_ms(Min(2 * pause_ms, REST_MAX_MS));
 		if (next != NULL)
 			return next;
-		give_up_us = pause_ms >= 0 ? PG_INT64_MAX :
-			Min(give_up_us, mgrepl_now_us() + PATIENCE_MS * INT64CONST(1000));
-		if (mgrepl_now_us() > give_up_us || !back_off(sql, error, pause_ms >= 0))
-			ReThrowError(error);
-		FreeErrorData(error);
 	}
 }
 
