@@ -44,6 +44,8 @@
 #define ROUND_MS	250
 #define WORKERS_MAX	4			/* further databases take turns */
 #define TURN_MS		4000		/* a prober needs this long to find a silent member */
+#define REST_FACTOR	6			/* after a job that blocks tables, times its duration */
+#define REST_MAX_US	10000000
 
 /* The extension can be older than the library. */
 #define SINCE_1_5(function) \
@@ -55,6 +57,7 @@ typedef struct Job
 	const char *sql;			/* runs in its own transaction, as a superuser */
 	int			period_ms;
 	bool		is_shared;		/* any member can do it, and damage could mislead it */
+	bool		blocks_tables;	/* every query node runs it, so each must rest much longer */
 	int			last_error;		/* an error that repeats itself is logged once */
 	int64		due_us;
 } Job;
@@ -68,7 +71,7 @@ static Job	jobs[] = {
 	{"SELECT mgrepl.analyze_shards(name) FROM mgrepl.groups", 60000},
 	{"SELECT mgrepl.move_step(id, true) FROM (SELECT id FROM mgrepl_groups.moves WHERE "
 	 "updated < now() - interval '20 s' ORDER BY random() LIMIT 1 FOR UPDATE SKIP LOCKED) m", 2000,
-	 true},
+	 true, true},
 	{SINCE_1_5("groups_upgrade"), 5000},
 	{SINCE_1_5("checkpoints_upgrade"), 5000, true},
 	{SINCE_1_5("group_ddl_drop_unfinished_indexes"), 10000},
@@ -204,6 +207,8 @@ mgrepl_groups_watch(long pause_ms)
 static void
 run_job(Job *job)
 {
+	int64		began_us = mgrepl_now_us();
+
 	PG_TRY();
 	{
 		SetCurrentStatementStartTimestamp();
@@ -235,6 +240,8 @@ run_job(Job *job)
 	pgstat_report_activity(STATE_IDLE, NULL);
 	(void) pgstat_report_stat(false);
 	job->due_us = mgrepl_now_us() + job->period_ms * INT64CONST(1000);
+	if (job->blocks_tables)
+		job->due_us += Min(REST_FACTOR * (mgrepl_now_us() - began_us), REST_MAX_US);
 }
 
 /* DROP DATABASE terminates this worker and the prober. */

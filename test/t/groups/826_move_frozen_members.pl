@@ -32,7 +32,7 @@ sub run_beside_report
 
 	$report->run("BEGIN; SELECT count(*) FROM t9 WHERE id = $tenant");
 	$mover->start($sql);
-	$q->wait_sql(3, q{SELECT obstacle ~ 'public.t9' AND rows_copied = rows_total FROM mgrepl.moves});
+	$q->wait_sql(3, q{SELECT obstacle ~ 'could not lock' FROM mgrepl.moves});
 	$load->wait_more(write => 3);
 	$meanwhile->($report);
 	return unlike($mover->finish->{err}, qr/ERROR/x, $name);
@@ -43,7 +43,7 @@ sub while_frozen
 	my ($cluster) = @_;
 	return sub {
 		my ($report) = @_;
-		my $node = $cluster->leader == 3 ? 2 : 3;
+		my $node = $cluster->leader(1) == 3 ? 2 : 3;
 
 		$cluster->pause($node);
 		$report->quit;
