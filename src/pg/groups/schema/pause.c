@@ -14,6 +14,7 @@
 
 #include "pg/groups/remote.h"
 #include "pg/util/clock.h"
+#include "pg/util/run_as.h"
 
 /* The setting covers so many tables.  More tables get proportionally more time. */
 #define TABLES_COVERED		20
@@ -52,24 +53,30 @@ now_ms(void)
 	return mgrepl_now_us() / 1000;
 }
 
-/* Allows the next part of the pause, and the time that the earlier parts have not used. */
-static void
+/* Adds the next part of the pause to the unused time of the earlier ones, and returns the sum. */
+static int
 allow(int percent)
 {
 	int64		now = now_ms();
+	int			left_ms;
 
 	current.deadline_ms = Max(current.deadline_ms, now) + current.allowed_ms * percent / 100;
-	mgrepl_remote_limit_waits((int) Min(current.deadline_ms - now, PG_INT32_MAX));
+	left_ms = (int) Min(current.deadline_ms - now, PG_INT32_MAX);
+	mgrepl_remote_limit_waits(left_ms);
+	return left_ms;
 }
 
-/* PostgreSQL calls the newest callback first, so this one precedes the work of atomic.c. */
+/*
+ * PostgreSQL calls the newest callback first, so this one precedes the work of atomic.c.
+ * lock_timeout limits the commit's wait for readers on other nodes that take no cluster-wide lock.
+ */
 static void
 at_commit(XactEvent event, void *arg)
 {
 	if (current.is_active && event == XACT_EVENT_PRE_COMMIT)
-		allow(PREPARE_PERCENT);
+		mgrepl_set_local("lock_timeout", psprintf("%d", allow(PREPARE_PERCENT)));
 	else if (current.is_active && event == XACT_EVENT_COMMIT)
-		allow(COMMIT_PERCENT);
+		(void) allow(COMMIT_PERCENT);
 }
 
 static void
@@ -108,6 +115,6 @@ mgrepl_move_begin_pause(PG_FUNCTION_ARGS)
 	current.is_active = true;
 	current.began_ms = current.deadline_ms = now_ms();
 	current.allowed_ms = max_move_pause_ms * tables / TABLES_COVERED;
-	allow(WORK_PERCENT);
+	(void) allow(WORK_PERCENT);
 	PG_RETURN_VOID();
 }
