@@ -131,7 +131,7 @@ complete_step(const char *sql)
 		char	   *next = try_step(sql, &error);
 		int64		pause_ms = mgrepl_pause_take_ms();
 
-		if (next == NULL)
+		if (error != NULL)
 		{
 			give_up_us = pause_ms >= 0 ? PG_INT64_MAX :
 				Min(give_up_us, mgrepl_now_us() + PATIENCE_MS * INT64CONST(1000));
