@@ -18,6 +18,9 @@ $q->sql(1, q{
 	INSERT INTO account SELECT generate_series(1, 30), 0;
 	INSERT INTO entry SELECT id, g, repeat('"\\', 500) FROM account, generate_series(1, 200) g});
 
+# The back-off would grow to 5 s with the obstacles below.  Test 826 keeps the real one.
+$q->sql(1, 'CREATE OR REPLACE FUNCTION mgrepl.move_back_off(retries integer) RETURNS integer RETURN 1');
+
 # Shard 0 moves from group a to group b.  Shard 2 stays in group a.
 my ($moved, $other) = map { $q->sql(1, "SELECT min(id) FROM account WHERE mgrepl.shard_of(id, 3) = $_") } 0, 2;
 my $rows    = 201 * $q->sql(1, 'SELECT count(*) FROM account WHERE mgrepl.shard_of(id, 3) = 0');
@@ -26,7 +29,8 @@ my $home    = 'SELECT DISTINCT group_name FROM mgrepl.shards WHERE shard = 0';
 my $mover   = $q->session(1);
 
 # While table "stalls" has the name of one of these triggers, the target does not answer.  Each DDL
-# statement reaches "ddl", and its PREPARE TRANSACTION reaches "prepare".
+# statement reaches "ddl", and its PREPARE TRANSACTION reaches "prepare".  With the name "refuse",
+# the statement fails instead.
 $target->sql(1, q{
 	CREATE TABLE stalls (name text PRIMARY KEY);
 	CREATE TABLE statements (id uuid PRIMARY KEY DEFAULT gen_random_uuid());
@@ -39,6 +43,7 @@ $target->sql(1, q{
 	END $$;
 	CREATE FUNCTION stall_ddl() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
 		IF current_user = 'shards' THEN
+			IF 'refuse' IN (TABLE public.stalls) THEN RAISE lock_not_available; END IF;
 			PERFORM public.stall('ddl'); INSERT INTO public.statements DEFAULT VALUES;
 		END IF;
 	END $$;
@@ -120,8 +125,13 @@ $in_group->run('BEGIN; SELECT count(*) FROM mgrepl_s0_public.entry');
 $report->quit;
 tenant_works('could not lock a table in node group "a"', '... and beside a report in a group');
 
-stall_at('ddl');
+stall_at('refuse');
 $in_group->quit;
+tenant_works('could not lock a table in node group "b"', '... and if the last statement of the switch fails');
+isnt($q->sql(1, 'SELECT phase FROM mgrepl.moves'), 'clean up', '... which does not count as a switch')
+  or BAIL_OUT('the move cannot end');
+
+stall_at('ddl');
 tenant_works('"b", or exceeded mgrepl.max_move_pause', '... and while the target does not answer');
 
 stall_at('prepare');
@@ -135,7 +145,7 @@ stall_at();
 is($mover->finish->{err}, '', 'the move ends by itself');
 $mover->quit;
 $rig->wait_resolved;
-is($q->sql(1, "$home; $content; SELECT sum(n) FROM account"), "b\n$expected\n5", '... with all rows and changes');
+is($q->sql(1, "$home; $content; SELECT sum(n) FROM account"), "b\n$expected\n6", '... with all rows and changes');
 is($q->sql(1, 'TABLE mgrepl_groups.move_progress'), '', '... and leaves no record');
 
 done_testing();

@@ -389,7 +389,7 @@ DECLARE
     copied bigint;
     pause integer := 0;
     place text;
-    began_in text;
+    unchanged record;
 BEGIN
     IF mgrepl.move_progress_setup() THEN
         RETURN 0;
@@ -406,7 +406,7 @@ BEGIN
     THEN
         m.phase := 'undo';
     END IF;
-    began_in := m.phase;
+    unchanged := m;
     groups := ARRAY(SELECT g.name FROM mgrepl.groups g
         WHERE CASE WHEN m.source IS NULL THEN m.phase <> 'undo' ELSE g.name IN (m.source, m.target) END);
 
@@ -430,6 +430,8 @@ BEGIN
             m := mgrepl.move_advance(m, groups, copied);
         END IF;
     EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
+        -- An error of group_send() can arrive at the end of the block, after the assignment.
+        m := unchanged;
         IF m.phase = 'copy' THEN
             RAISE;
         END IF;
@@ -448,7 +450,7 @@ BEGIN
     END IF;
 
     -- The obstacle of a switch remains while the move catches up again.
-    PERFORM mgrepl.move_note_wait(move_id, NULL) WHERE pause = 0 AND began_in <> 'catch up';
+    PERFORM mgrepl.move_note_wait(move_id, NULL) WHERE pause = 0 AND unchanged.phase <> 'catch up';
     UPDATE mgrepl_groups.moves
     SET phase = m.phase, shard = m.shard, target = m.target, tables = m.tables, discard = m.discard,
         rows_copied = m.rows_copied, backlog = m.backlog, retries = m.retries,
