@@ -320,6 +320,7 @@ SQL
 			(map { $_ => sprintf '%.0f', $median->{$_} } qw(query_us data_us tps)),
 			$protocol eq 'prepared' ? @verdict : ());
 	}
+	stop(reverse @$_) for @clusters;
 	return;
 }
 
