@@ -16,7 +16,7 @@
 
 /* In the order of --help. */
 #define COMMANDS(X) \
-	X(playground) X(status) X(init) X(join) X(add_database) \
+	X(playground) X(status) X(init) X(join) X(add_database) X(add_group) \
 	X(invite) X(expel) X(bootstrap) X(leave) X(uninstall) \
 	X(drain) X(undrain) X(restart) X(rebuild) X(upgrade) X(checksums) \
 	X(rotate_key) X(rotate_password) X(readmit) \

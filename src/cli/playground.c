@@ -1,28 +1,26 @@
 /*
- * cli/playground.c - a cluster on this machine, to try things out: the first node is
- * made from nothing, the others join it as on machines of their own.  Each node group is
- * another such cluster, in a subdirectory.
+ * cli/playground.c - a cluster on this machine, to try things out.  It is made by init, invite
+ * and join, as on machines of their own.  Each node group is another such cluster, in a
+ * subdirectory, and is added by add-group.
  */
 #include "cli/command.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/in.h>
-#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cli/access.h"
 #include "host/os/clock.h"
 
 #define NODES_MAX	9
 #define GROUPS_MAX	8
 #define PASSWORD_BYTES	12
 #define MARK		"this-is-an-mgrepl-playground"
-#define LOOK_MS		50
-#define WAIT_US		INT64_C(60000000)
 
 typedef struct place
 {
@@ -73,63 +71,48 @@ run(mg_program *program, const char *what)
 }
 
 static bool
-pg_ctl(const place *p, int node, const char *action)
+stop_server(const place *p, int node)
 {
 	char		path[CLI_PATH_MAX];
-	char		data[CLI_PATH_MAX];
-	char		log[CLI_PATH_MAX];
-	char		name[16];
 	mg_program	program = {.path = path};
 
 	cli_find_program(p->bindir, "pg_ctl", path);
-	snprintf(name, sizeof(name), "n%d", node);
-	below(p, name, data);
-	snprintf(name, sizeof(name), "n%d.log", node);
-	below(p, name, log);
-	cli_program_add(&program, (const char *const[]) {"-D", data, "-l", log, "-m", "fast", "-w", action, NULL});
-	if (run(&program, strcmp(action, "start") == 0 ? "starting the server" : "stopping the server"))
+	mg_program_add(&program, "--pgdata=%s/n%d", p->dir, node);
+	cli_program_add(&program, (const char *const[]) {"-m", "fast", "-w", "stop", NULL});
+	if (run(&program, "stopping the server"))
 		return true;
-	cli_hint("See \"%s\" for the cause.", log);
+	cli_hint("See \"%s/n%d.log\" for the cause.", p->dir, node);
 	return false;
 }
 
-/* ---- the first node ---- */
-
-static bool
-append_settings(const place *p)
+/* Begins another command of this program. */
+static void
+begin_command(mg_program *program, const char *command)
 {
-	char		path[CLI_PATH_MAX];
-	FILE	   *file = fopen(below(p, "n1/postgresql.conf", path), "ae");
-	char		members[NODES_MAX * 24] = "";
-	bool		good;
+	static char own[CLI_PATH_MAX];
+	ssize_t		n = readlink("/proc/self/exe", own, sizeof(own) - 1);
 
-	if (file == NULL)
-	{
-		cli_error("could not write file \"%s\": %s", path, strerror(errno));
-		return false;
-	}
-	for (int node = 1; node <= p->nodes; node++)
-		(void) cli_append(members, sizeof(members), "%s127.0.0.1:%d", node > 1 ? "," : "", p->port + NODES_MAX + node - 1);
-	fprintf(file,
-			"shared_preload_libraries = 'mgrepl'\n"
-			"mgrepl.node_name = 'n1'\n"
-			"mgrepl.cluster_name = 'playground%s%s'\n"
-			"mgrepl.listen_address = '127.0.0.1:%d'\n"
-			"mgrepl.cluster_address = 'gcomm://%s'\n"
-			"mgrepl.databases = '*'\n"
-			"mgrepl.mode = transparent\n"
-			"mgrepl.quorum = voters\n"
-			"mgrepl.gcache_size = '128MB'\n"
-			"port = %d\n"
-			"listen_addresses = '127.0.0.1'\n"
-			"unix_socket_directories = '\"%s\"'\n"
-			"mgrepl.sst_conninfo = 'user=postgres passfile=''%s/pgpass'''\n"
-			"max_prepared_transactions = 100\n"
-			"shared_buffers = 32MB\n", p->group[0] ? "-" : "", p->group,
-			p->port + NODES_MAX, members, p->port, p->dir, p->dir);
-	good = ferror(file) == 0;
-	return fclose(file) == 0 && good;
+	own[n > 0 ? n : 0] = '\0';
+	program->path = own;
+	mg_program_add(program, "%s", command);
 }
+
+/* Adds the options that init and join have in common. */
+static void
+add_node_options(mg_program *program, const place *p, int node)
+{
+	mg_program_add(program, "--pgdata=%s/n%d", p->dir, node);
+	mg_program_add(program, "--log=%s/n%d.log", p->dir, node);
+	mg_program_add(program, "--listen-address=127.0.0.1:%d", p->port + NODES_MAX + node - 1);
+	mg_program_add(program, "--node-name=n%d", node);
+	mg_program_add(program, "--server-port=%d", p->port + node - 1);
+	mg_program_add(program, "--set=unix_socket_directories=\"%s\"", p->dir);
+	mg_program_add(program, "--set=listen_addresses=127.0.0.1");
+	if (p->bindir != NULL)
+		mg_program_add(program, "--bindir=%s", p->bindir);
+}
+
+/* ---- the first node ---- */
 
 static bool
 random_password(char text[2 * PASSWORD_BYTES + 1])
@@ -143,7 +126,7 @@ random_password(char text[2 * PASSWORD_BYTES + 1])
 	return true;
 }
 
-/* Whoever may enter the directory may enter the servers; others need the password, also a node that takes another one's data. */
+/* Whoever may enter the directory may enter the servers; others need the password. */
 static bool
 make_password(const place *p)
 {
@@ -171,84 +154,58 @@ connect_first(const place *p)
 static bool
 make_first(const place *p)
 {
-	char		path[CLI_PATH_MAX];
-	char		data[CLI_PATH_MAX];
-	char		password[CLI_PATH_MAX + 16] = "--pwfile=";
-	mg_program	program = {.path = path};
-	PGconn	   *conn;
-	PGresult   *made;
-	PGresult   *begun = NULL;
-	bool		well;
+	mg_program	program = {0};
 
 	if (!make_password(p))
 	{
 		cli_error("could not write to \"%s\": %s", p->dir, strerror(errno));
 		return false;
 	}
-	cli_find_program(p->bindir, "initdb", path);
-	below(p, "n1", data);
-	below(p, "password", password + strlen(password));
-	cli_program_add(&program, (const char *const[]) {"-D", data, "-U", "postgres", "-N", "-E", "UTF8", "--locale=C.UTF-8",
-		"--data-checksums", "--auth-local=trust", "--auth-host=scram-sha-256", password, NULL});
-	if (!run(&program, "initdb") || !append_settings(p) || !pg_ctl(p, 1, "start"))
-		return false;
-	if ((conn = connect_first(p)) == NULL)
-		return false;
-	made = cli_exec(conn, "CREATE EXTENSION mgrepl");
-	if (PQresultStatus(made) != PGRES_COMMAND_OK)
-	{
-		cli_error("could not create the extension: %s", PQerrorMessage(conn));
-		PQclear(made);
-		PQfinish(conn);
-		return false;
-	}
-	PQclear(made);
-
-	/* Its process for the network starts a moment after the server. */
-	for (int64_t end = mg_clock_monotonic_us() + WAIT_US; begun == NULL && !cli_interrupted;)
-	{
-		PGresult   *try = cli_exec(conn, "SELECT mgrepl.bootstrap()");
-
-		if (PQresultStatus(try) == PGRES_TUPLES_OK)
-			begun = try;
-		else
-		{
-			PQclear(try);
-			if (mg_clock_monotonic_us() > end)
-			{
-				begun = cli_query(conn, "SELECT mgrepl.bootstrap()", 0, NULL);	/* says why not */
-				break;
-			}
-			(void) poll(NULL, 0, LOOK_MS);
-		}
-	}
-	well = begun != NULL;
-	PQclear(begun);
-	PQfinish(conn);
-	return well;
+	begin_command(&program, "init");
+	add_node_options(&program, p, 1);
+	mg_program_add(&program, "--cluster-name=playground%s%s", p->group[0] ? "-" : "", p->group);
+	if (p->group[0] == '\0')
+		mg_program_add(&program, "--set=max_prepared_transactions=100");
+	cli_program_add(&program, (const char *const[]) {"--username=postgres", "--invite=", "--network=127.0.0.1/32",
+		"--set=mgrepl.gcache_size=128MB", "--set=shared_buffers=32MB", "--", "--no-sync", "--locale=C.UTF-8", "--auth-local=trust", NULL});
+	mg_program_add(&program, "--pwfile=%s/password", p->dir);
+	return run(&program, "init");
 }
 
 /* ---- the others ---- */
 
+/* Writes the node's invitation to a file, because other users can see a command line. */
+static bool
+invite(const place *p, int node, const char *path)
+{
+	char		name[16];
+	char		token[MG_TOKEN_BYTES_MAX];
+	PGconn	   *conn = connect_first(p);
+	bool		good;
+
+	snprintf(name, sizeof(name), "n%d", node);
+	good = conn != NULL && cli_value(conn, "SELECT mgrepl.invite($1)", name, token, sizeof(token)) && cli_access_invite(conn, token);
+	PQfinish(conn);
+	if (!good || cli_write_file(path, token, strlen(token), 0600))
+		return good;
+	cli_error("could not write file \"%s\": %s", path, strerror(errno));
+	return false;
+}
+
 static bool
 join_another(const place *p, int node)
 {
-	char		own[CLI_PATH_MAX];
-	mg_program	program = {.path = own,.on_line = pass_on};
-	ssize_t		n = readlink("/proc/self/exe", own, sizeof(own) - 1);
+	char		token[CLI_PATH_MAX];
+	mg_program	program = {.on_line = pass_on};
+	bool		good = invite(p, node, below(p, "token", token));
 
-	own[n > 0 ? n : 0] = '\0';
-	mg_program_add(&program, "join");
-	mg_program_add(&program, "--pgdata=%s/n%d", p->dir, node);
-	mg_program_add(&program, "--log=%s/n%d.log", p->dir, node);
-	mg_program_add(&program, "--donor=host='%s' port=%d user=postgres dbname=postgres", p->dir, p->port);
-	mg_program_add(&program, "--listen-address=127.0.0.1:%d", p->port + NODES_MAX + node - 1);
-	mg_program_add(&program, "--node-name=n%d", node);
-	mg_program_add(&program, "--server-port=%d", p->port + node - 1);
+	begin_command(&program, "join");
+	add_node_options(&program, p, node);
+	mg_program_add(&program, "--token=%s", token);
 	mg_program_add(&program, "--start");
-	if (p->bindir != NULL)
-		mg_program_add(&program, "--bindir=%s", p->bindir);
-	return run(&program, "joining");
+	good = good && run(&program, "joining");
+	(void) unlink(token);
+	return good;
 }
 
 /* ---- node groups ---- */
@@ -264,32 +221,15 @@ group_place(const place *p, int i)
 }
 
 static bool
-execute(const place *p, const char *sql)
-{
-	PGconn	   *conn = connect_first(p);
-	bool		good = conn != NULL && cli_execute(conn, sql);
-
-	PQfinish(conn);
-	return good;
-}
-
-static bool
 add_group(const place *p, const place *group)
 {
-	char		password[2 * PASSWORD_BYTES + 1];
-	char		sql[CLI_TEXT_MAX];
+	mg_program	program = {.on_line = pass_on};
 
-	if (!random_password(password))
-		return false;
-	snprintf(sql, sizeof(sql), "CREATE ROLE shards LOGIN PASSWORD '%s'", password);
-	if (!execute(group, sql) || !execute(group, "GRANT CREATE ON DATABASE postgres TO shards") ||
-		!execute(group, "GRANT EXECUTE ON FUNCTION mgrepl.mark(text) TO shards") ||
-		!execute(group, "GRANT CREATE ON SCHEMA public TO shards"))
-		return false;
-	snprintf(sql, sizeof(sql), "SELECT mgrepl.add_group('%s', 'postgresql://shards:%s", group->group, password);
-	for (int i = 0; i < group->nodes; i++)
-		(void) cli_append(sql, sizeof(sql), "%c127.0.0.1:%d", i == 0 ? '@' : ',', group->port + i);
-	return cli_append(sql, sizeof(sql), "/postgres')") && execute(p, sql);
+	begin_command(&program, "add-group");
+	mg_program_add(&program, "--dbname=host='%s' port=%d user=postgres dbname=postgres", p->dir, p->port);
+	mg_program_add(&program, "--group=host='%s' port=%d user=postgres", group->dir, group->port);
+	mg_program_add(&program, "%s", group->group);
+	return run(&program, "adding the group");
 }
 
 /* ---- all ---- */
@@ -314,7 +254,7 @@ stop_cluster(const place *p)
 
 		snprintf(name, sizeof(name), "n%d/postmaster.pid", node);
 		if (access(below(p, name, path), F_OK) == 0)
-			stopped = pg_ctl(p, node, "stop") && stopped;
+			stopped = stop_server(p, node) && stopped;
 	}
 	return stopped;
 }

@@ -19,12 +19,16 @@
  *
  * Other replicated databases need no extension.  Each is checked through a second connection to
  * each node, which creates temporary copies of the functions.
+ *
+ * The members of a database's node groups are compared in the same way, one group after the other.
+ * check_groups.h compares each group with the query cluster.
  */
 #include "cli/command.h"
 
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/inspect/check_groups.h"
 #include "core/address.h"
 
 #define NODES_MAX		CLI_CONNECTIONS_MAX
@@ -62,6 +66,9 @@ enum
 static int	database = MAIN_DATABASE;	/* the row of the one that is being checked */
 static bool names_database;		/* there are several, and one of them is being checked */
 
+/* While the nodes are the members of a node group, its name for messages, such as "group a of shop" */
+static char group_label[3 * CLI_NAME_BYTES + 32];
+
 /* The table of the main database that is being checked, and its name under the user's search_path */
 static const char *current_table;
 static char current_table_shown[CLI_TEXT_MAX / 2];
@@ -74,9 +81,9 @@ label(const char *name)
 
 	if (name == current_table)
 		name = current_table_shown;
-	if (!names_database)
+	if (!names_database && group_label[0] == '\0')
 		return name;
-	snprintf(text, sizeof(text), "%s in %s", name, PQgetvalue(databases, database, DB_QUOTED));
+	snprintf(text, sizeof(text), "%s in %s", name, group_label[0] != '\0' ? group_label : PQgetvalue(databases, database, DB_QUOTED));
 	return text;
 }
 
@@ -750,7 +757,7 @@ find_relation(const char *name, char *oid, size_t cap)
 static void
 begin_table(const char *table)
 {
-	bool		found = database == MAIN_DATABASE && PQstatus(nodes[0].conn) == CONNECTION_OK && !cli_interrupted &&
+	bool		found = database == MAIN_DATABASE && group_label[0] == '\0' && PQstatus(nodes[0].conn) == CONNECTION_OK && !cli_interrupted &&
 		value_under_users_path("SELECT coalesce(pg_catalog.to_regclass($1)::pg_catalog.text, $1)", table,
 							   current_table_shown, sizeof(current_table_shown));
 
@@ -918,6 +925,129 @@ enter_database(Node *node, bool repairs)
 	return good;
 }
 
+/* A node that is not there now is not compared, and nobody is to think that it was. */
+static void
+say_nodes(void)
+{
+	char		names[CLI_TEXT_MAX] = "";
+
+	for (int i = 0; i < n_nodes; i++)
+		(void) cli_append(names, sizeof(names), " %s", nodes[i].name);
+	cli_say("compares%s%s%s", names, group_label[0] != '\0' ? " in " : "", group_label);
+}
+
+/* Closes the connections that connect_all() has opened. */
+static void
+disconnect_all(const PGconn *first)
+{
+	for (int i = 0; i < n_nodes; i++)
+	{
+		PQclear(nodes[i].answer);
+		if (nodes[i].conn != first)
+			PQfinish(nodes[i].conn);
+	}
+}
+
+/* ---- node groups ---- */
+
+/* Compares a group's members: these tables, or with NULL all that the group's role owns.  Returns `code`, or what is worse. */
+static int
+check_members(PGconn *member, const char *tables, int code)
+{
+	int			n_differing = differing.n;
+
+	if (connect_all(member) != CLI_DONE)
+		code = note("members", CLI_FAILED, code);
+	else
+	{
+		say_nodes();
+		if (tables == NULL)
+			code = check_definitions(code);
+		code = check(NULL, cli_query(member, NAMES_OF_TABLES " WHERE " IS_CHECKED " AND pg_catalog.pg_has_role(c.relowner, 'USAGE')"
+									 " AND coalesce(c.oid::pg_catalog.regclass::text = ANY ($1), true) " IN_ORDER, 1, &tables), false, code);
+	}
+	if (differing.n > n_differing)
+		cli_hint("To repair the members of %s, run mgreplctl check --repair as a superuser on one of them.", group_label);
+	for (int i = 0; i < n_nodes; i++)
+		if (nodes[i].has_read_error)
+			cli_error("data files may be damaged on %s; run SELECT mgrepl.verify() there", label(nodes[i].name));
+	disconnect_all(member);
+	return code;
+}
+
+/* Compares a group with the shard map and the reference tables.  Returns `code`, or what is worse. */
+static int
+check_against_query_node(PGconn *query, PGconn *member, const char *group, const char *oid, int code)
+{
+	PGresult   *references = cli_groups_reference_tables(query, oid);
+	char		name[CLI_TEXT_MAX / 2];
+
+	if (references == NULL)
+		code = note("reference tables", CLI_FAILED, code);
+	if (oid == NULL || PQntuples(references) == 0)
+		code = note("shard map", cli_groups_check_map(query, member, group, oid, label("shard map")), code);
+	for (int i = 0; i < PQntuples(references); i++)
+	{
+		snprintf(name, sizeof(name), "copy of %s", PQgetvalue(references, i, 0));
+		code = note(name, cli_interrupted ? CLI_FAILED : cli_groups_check_copy(query, member, PQgetvalue(references, i, 0), label(name)), code);
+	}
+	PQclear(references);
+	return code;
+}
+
+/* Checks one row of cli_groups_list(), whose members take the place of the nodes meanwhile. */
+static int
+check_group(const PGresult *groups, int row, const char *oid, int code)
+{
+	static Node query_nodes[NODES_MAX];
+	const char *group = PQgetvalue(groups, row, CLI_GROUP_NAME);
+	int			n_query_nodes = n_nodes;
+	int			query_database = database;
+	bool		query_stands_still = stands_still;
+	PGconn	   *query = nodes[0].conn;
+	PGconn	   *member = cli_interrupted ? NULL : cli_groups_connect(query, group);
+
+	snprintf(group_label, sizeof(group_label), "group %s of %s", group, PQgetvalue(databases, database, DB_QUOTED));
+	memcpy(query_nodes, nodes, sizeof(nodes));
+	memset(nodes, 0, sizeof(nodes));
+	n_nodes = 0;
+	database = MAIN_DATABASE;	/* a group's database has the extension */
+	if (member == NULL)
+		code = note("everything", CLI_FAILED, code);
+	else
+	{
+		code = check_members(member, oid != NULL ? PQgetvalue(groups, row, CLI_GROUP_TABLES) : NULL, code);
+		code = check_against_query_node(query, member, group, oid, code);
+	}
+	PQfinish(member);
+	memcpy(nodes, query_nodes, sizeof(nodes));
+	n_nodes = n_query_nodes;
+	database = query_database;
+	stands_still = query_stands_still;
+	group_label[0] = '\0';
+	return code;
+}
+
+/* Checks one table, or with NULL all of them, in this cluster and in its groups.  Returns `code`, or what is worse. */
+static int
+check_everywhere(const char *name, const char *oid, bool repairs, int code)
+{
+	PGresult   *groups = cli_groups_list(nodes[0].conn, oid);
+
+	if (oid == NULL)
+		code = check(NULL, all_tables(), repairs, code);
+	else if (PQntuples(groups) == 0 || PQgetvalue(groups, 0, CLI_GROUP_IS_SHARDED)[0] != 't')
+		code = check(name, tables_of(oid), repairs, code);
+	if (groups == NULL)
+		code = note("node groups", CLI_FAILED, code);
+	for (int i = 0; i < PQntuples(groups); i++)
+		code = check_group(groups, i, oid, code);
+	PQclear(groups);
+	return code;
+}
+
+/* ---- the command ---- */
+
 /* Accepts every name that the result can list; a table of that name has precedence.  NULL is "everything". */
 static int
 check_object(const char *name, bool repairs, int code)
@@ -929,11 +1059,11 @@ check_object(const char *name, bool repairs, int code)
 	if (strcmp(oid, "0") == 0)
 	{
 		if (name == NULL || strcmp(name, "everything") == 0)
-			return check(NULL, all_tables(), repairs, check_definitions(code));
+			return check_everywhere(NULL, NULL, repairs, check_definitions(code));
 		if (strcmp(name, "definitions") == 0)
 			return check_definitions(code);
 	}
-	return check(name, tables_of(oid), repairs, code);
+	return check_everywhere(name, oid, repairs, code);
 }
 
 /* A database that is dropped meanwhile counts only if it was asked for.  Returns `code`, or what is worse. */
@@ -1043,17 +1173,6 @@ report_read_errors(PGconn *conn)
 	PQclear(result);
 }
 
-/* A node that is not there now is not compared, and nobody is to think that it was. */
-static void
-say_nodes(void)
-{
-	char		names[CLI_TEXT_MAX] = "";
-
-	for (int i = 0; i < n_nodes; i++)
-		(void) cli_append(names, sizeof(names), " %s", nodes[i].name);
-	cli_say("compares%s", names);
-}
-
 static bool repairs;
 
 static int
@@ -1080,12 +1199,7 @@ run_check(cli_target *target, const char *const *args)
 		say_result();
 		report_read_errors(conn);
 	}
-	for (int i = 0; i < n_nodes; i++)
-	{
-		PQclear(nodes[i].answer);
-		if (nodes[i].conn != conn)
-			PQfinish(nodes[i].conn);
-	}
+	disconnect_all(conn);
 	PQclear(databases);
 	PQfinish(conn);
 	return code;
@@ -1097,7 +1211,8 @@ const cli_command cli_check_command = {
 	"Compares the tables on all nodes (default: all replicated tables and all definitions) while "
 	"writes continue, and lists the rows that differ. The last line names the tables. Every node "
 	"must be reachable at its mgrepl.sql_address, as the same user, who must be able to read the "
-	"tables. TABLE is a table in the database of -d, or 'TABLE in DATABASE'.",
+	"tables. TABLE is a table in the database of -d, or 'TABLE in DATABASE'. On a query node, a "
+	"superuser's check also covers the node groups, but does not repair them.",
 	.options = CLI_OPTIONS(
 		{"repair", 0, "replace differing rows with those that a majority of the nodes holds, "
 			"then check again; requires a superuser",.flag = &repairs},

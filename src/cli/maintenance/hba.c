@@ -5,6 +5,8 @@
  * PostgreSQL uses the first record that matches.  So "add" puts a rule before those that would hide
  * it.  The order of a file is its author's, so "set" refuses a hidden rule instead.
  */
+#include "cli/maintenance/hba.h"
+
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -375,6 +377,22 @@ perform(const cli_target *target, const char *action, char *records, const char 
 	PQclear(e.stored);
 	PQclear(e.overlaps);
 	PQfinish(e.conn);
+	return code;
+}
+
+int
+cli_hba_add(PGconn *conn, char *records)
+{
+	edit		e = {.conn = conn,.action = "add"};
+	bool		was_quiet = cli_quiet;
+	int			code = hba_rules_parse(&e.given, records, NULL) ? change(&e) : CLI_REFUSED;
+
+	cli_quiet = true;
+	if (code == CLI_DONE)
+		code = cli_config_show(conn, SETTING, true, false);
+	cli_quiet = was_quiet;
+	PQclear(e.stored);
+	PQclear(e.overlaps);
 	return code;
 }
 
