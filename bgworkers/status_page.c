@@ -16,7 +16,9 @@
 #include "pg/admin/health.h"
 #include "pg/admin/metrics.h"
 #include "pg/conflict/conflict_log.h"
+#include "pg/groups/monitor/group_conditions.h"
 #include "pg/node/counters.h"
+#include "pg/node/group_members.h"
 #include "pg/node/order.h"
 #include "pg/util/guc.h"
 
@@ -279,6 +281,10 @@ mgrepl_status_page_write(StringInfo to)
 	put_members(to);
 	begin(to, "\"groups\":");
 	mgrepl_group_reports_json(to, false);
+	begin(to, "\"group_members\":");
+	mgrepl_group_members_json(to, false);
+	begin(to, "\"group_conditions\":");
+	mgrepl_group_conditions_json(to, false);
 	put_conflicts(to);
 	put_history(to);
 	appendStringInfoString(to, "}\n");

@@ -168,9 +168,6 @@ extern bool cli_value(PGconn *conn, const char *sql, const char *parameter, char
 /* Do the server's SQL objects include mgrepl.member_health and mgrepl.check_donors()? */
 extern bool cli_has_health(PGconn *conn);
 
-/* Does mgrepl.stat_groups exist, and may this role read it? */
-extern bool cli_sees_groups(PGconn *conn);
-
 /* ---- programs ---- */
 
 /* Adds these, up to a NULL.  Ends this program if they are more than there is room for. */

@@ -38,6 +38,7 @@ BEGIN
                   'invitation_create', 'invitation_seal', 'is_symlink', 'make_database', 'mark', 'rebuild', 'run_as_owner', 'stat_reset',
                   'foreign_paths', 'readmit', 'resume', 'store_key',
                   'accept_log_loss', 'close_idle_session',
+                  'group_condition_report', 'group_conditions_read', 'group_conditions_refresh',
                   'replay_skipped_part', 'skipped_writeset_list', 'skipped_writeset_sql'))
         ) AS o (kind, owner, what)
         JOIN pg_catalog.pg_default_acl d ON d.defaclobjtype::text = o.kind AND d.defaclrole = o.owner AND d.defaclnamespace = 0,

@@ -122,6 +122,19 @@ is( run_script(q{return fetch('status.json').then(r => r.json()).then(status => 
 		return [...byId('groups').tBodies[0].rows].map(r => r.className + ' ' + r.innerText).join();
 	})}) =~ s/\s+/ /gr,
 	'warn shop a ok 2 48 MB 32 MB 1 3 s ago,bad shop b unreachable 2 3 s ago', 'groups are shown');
+is( run_script(q{return fetch('status.json').then(r => r.json()).then(status => {
+		const group = { database: 'shop', group_name: 'a', age_seconds: 1 };
+		show({ ...status, groups: [{ database: 'shop', name: 'a', reachable: 1, age_seconds: 3 }],
+			group_members: [
+				{ ...group, member: 'a1', usable: true, connections: 7, max_connections: 100 },
+				{ ...group, member: 'a2', usable: false, state: 'silent' }],
+			group_conditions: [
+				{ ...group, node: 'a2', condition: 'absent', finding: '<b>gone', is_fault: true }] });
+		return [...document.querySelectorAll('#group-members tbody tr, #group-conditions p')]
+			.map(e => e.className + ' ' + e.innerText).join();
+	})}) =~ s/\s+/ /gr,
+	' shop a a1 ok 7 of 100 1 s ago,bad shop a a2 silent 1 s ago,'
+	  . 'warn Group a of shop, member a2: <b>gone (absent).', '... with their members and conditions');
 shows('#transfer', qr/^$/, 'no transfer has failed');
 
 # ---- sick members ----

@@ -16,6 +16,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "cli/inspect/group_status.h"
 #include "cli/inspect/plan.h"
 #include "cli/supervisor.h"
 #include "core/address.h"
@@ -275,24 +276,6 @@ take_advice(PGconn *conn, bool has_conditions)
 		tell(PQgetvalue(advice, i, 0), PQgetvalue(advice, i, 1), PQgetvalue(advice, i, 2), PQgetvalue(advice, i, 3));
 	PQclear(advice);
 	return advice != NULL;
-}
-
-static bool
-tell_sick_groups(PGconn *conn)
-{
-	PGresult   *rows = cli_query(conn,
-								 "SELECT pg_catalog.format('group %s of database %s', name, database), finding, why, remedy FROM mgrepl.stat_groups, LATERAL (VALUES"
-								 " (NOT reachable, error, 'statements that need its shards fail',"
-								 "  'Run mgreplctl doctor on its members, or correct the connection with mgrepl.alter_group().'),"
-								 " (in_doubt > 0, 'transactions in doubt: ' || in_doubt, 'their rows stay locked',"
-								 "  'See mgrepl.in_doubt and the server log. They are resolved automatically while the group and the query cluster have a majority.'),"
-								 " (age_seconds > 60, 'it was last checked ' || age_seconds || ' s ago', 'the same worker resolves transactions in doubt',"
-								 "  'See the server log of this node.')) r (is_so, finding, why, remedy) WHERE is_so ORDER BY 1, 2", 0, NULL);
-
-	for (int i = 0; i < PQntuples(rows); i++)
-		tell(PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 1), PQgetvalue(rows, i, 2), PQgetvalue(rows, i, 3));
-	PQclear(rows);
-	return rows != NULL;
 }
 
 /* Has one node connect to its possible donors.  Reports why that could not be tested, too. */
@@ -572,7 +555,7 @@ run_doctor(cli_target *target, const char *const *args)
 	has_health = cli_has_health(conn);
 	good = tell_nodes(conn, has_health, &has_conditions, &out) && tell_branch(conn) &&
 		(out || take_advice(conn, has_conditions)) && (out || !has_health || visit_members(conn)) &&
-		(!cli_sees_groups(conn) || tell_sick_groups(conn)) &&
+		cli_groups_examine(conn, tell) &&
 		try_members(conn) && try_node_address(conn) && try_cluster_address(conn) &&
 		cli_value(conn, "SELECT greatest(count(*), 1) FROM mgrepl.members", NULL, n_nodes, sizeof(n_nodes));
 

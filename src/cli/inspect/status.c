@@ -1,8 +1,8 @@
 /*
  * cli/inspect/status.c - the state of a node and the members that it sees; and a running
  * transfer until it ends.  All of it is what the views mgrepl.status,
- * mgrepl.members, mgrepl.member_health, mgrepl.backup_chains, mgrepl.stat_groups and
- * mgrepl.transfer_progress show.
+ * mgrepl.members, mgrepl.member_health, mgrepl.backup_chains and mgrepl.transfer_progress
+ * show.  group_status.h adds the node groups.
  */
 #include "cli/command.h"
 
@@ -11,6 +11,8 @@
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
+
+#include "cli/inspect/group_status.h"
 
 #define LOOK_MS				500
 #define AWAY_S				60			/* a joiner's server restarts with its new data */
@@ -50,17 +52,16 @@ has_chains(PGconn *conn)
 }
 
 /*
- * Runs a query that has "h" for mgrepl.member_health, "b" for mgrepl.backup_chains and "g" for
- * mgrepl.stat_groups, which older SQL objects lack.
+ * Runs a query that has "h" for mgrepl.member_health and "b" for mgrepl.backup_chains, which
+ * older SQL objects lack.
  */
 static PGresult *
 query_with_health(PGconn *conn, const char *sql)
 {
 	char		whole[CLI_TEXT_MAX] = "";
 
-	(void) cli_append(whole, sizeof(whole), "WITH b AS (%s), g AS (%s), h AS (%s) %s",
+	(void) cli_append(whole, sizeof(whole), "WITH b AS (%s), h AS (%s) %s",
 					  has_chains(conn) ? "TABLE mgrepl.backup_chains" : "SELECT WHERE false",
-					  cli_sees_groups(conn) ? "TABLE mgrepl.stat_groups" : "SELECT WHERE false",
 					  cli_has_health(conn) ? "TABLE mgrepl.member_health" :
 					  "SELECT name, address, role, NULL::text AS condition, NULL::bigint AS behind, NULL::float8 AS behind_seconds,"
 					  " NULL::timestamptz AS absent_since FROM mgrepl.members", sql);
@@ -75,34 +76,6 @@ cli_has_health(PGconn *conn)
 
 	PQclear(view);
 	return found;
-}
-
-bool
-cli_sees_groups(PGconn *conn)
-{
-	PGresult   *view = cli_exec(conn, "SELECT WHERE pg_catalog.has_table_privilege(pg_catalog.to_regclass('mgrepl.stat_groups'), 'SELECT')");
-	bool		found = PQntuples(view) == 1;
-
-	PQclear(view);
-	return found;
-}
-
-static bool
-print_groups(PGconn *conn)
-{
-	PGresult   *rows = cli_query(conn,
-								 "SELECT database, name AS group, shards, pg_catalog.pg_size_pretty(bytes) AS size,"
-								 " pg_catalog.pg_size_pretty(largest_shard_bytes) AS \"largest shard\", in_doubt AS \"in doubt\","
-								 " age_seconds || ' s ago' AS checked, CASE WHEN reachable THEN 'ok' ELSE 'UNREACHABLE' END AS condition"
-								 " FROM mgrepl.stat_groups ORDER BY 1, 2", 0, NULL);
-
-	if (PQntuples(rows) > 0)
-	{
-		putchar('\n');
-		print_table(rows);
-	}
-	PQclear(rows);
-	return rows != NULL;
 }
 
 /* Prints nothing if no node is known to archive. */
@@ -129,15 +102,19 @@ print_chains(PGconn *conn)
 static bool
 print_json(PGconn *conn)
 {
-	PGresult   *rows = query_with_health(conn,
-								 "SELECT pg_catalog.jsonb_pretty(pg_catalog.jsonb_build_object("
-								 "'status', (SELECT pg_catalog.jsonb_object_agg(s.name, s.value) FROM mgrepl.status s),"
-								 "'members', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(m) ORDER BY m.id), '[]') FROM mgrepl.members m),"
-								 "'health', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(h) ORDER BY h.name), '[]') FROM h),"
-								 "'backup_chains', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(b)), '[]') FROM b),"
-								 "'groups', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(g)), '[]') FROM g),"
-								 "'transfers', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(t)), '[]') FROM mgrepl.transfer_progress t)))");
+	char		groups[CLI_TEXT_MAX];
+	char		sql[CLI_TEXT_MAX] = "";
+	PGresult   *rows;
 
+	cli_groups_json_sql(conn, groups);
+	(void) cli_append(sql, sizeof(sql),
+					  "SELECT pg_catalog.jsonb_pretty(%s || pg_catalog.jsonb_build_object("
+					  "'status', (SELECT pg_catalog.jsonb_object_agg(s.name, s.value) FROM mgrepl.status s),"
+					  "'members', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(m) ORDER BY m.id), '[]') FROM mgrepl.members m),"
+					  "'health', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(h) ORDER BY h.name), '[]') FROM h),"
+					  "'backup_chains', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(b)), '[]') FROM b),"
+					  "'transfers', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(t)), '[]') FROM mgrepl.transfer_progress t)))", groups);
+	rows = query_with_health(conn, sql);
 	if (rows != NULL)
 		puts(PQgetvalue(rows, 0, 0));
 	PQclear(rows);
@@ -177,7 +154,7 @@ print_text(PGconn *conn)
 	PQclear(status);
 	PQclear(members);
 	return members != NULL && (!has_chains(conn) || print_chains(conn)) &&
-		(!cli_sees_groups(conn) || print_groups(conn));
+		cli_groups_print(conn, print_table);
 }
 
 /* Once; the exit code. */

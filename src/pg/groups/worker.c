@@ -66,6 +66,7 @@ static Job	jobs[] = {
 	{"SELECT mgrepl.groups_resolve()", 1000, true},
 	{"SELECT mgrepl.group_report_refresh()", 5000},
 	{SINCE_1_5("groups_record_members"), 2000, true},
+	{SINCE_1_5("group_conditions_refresh"), 5000},
 	{"SELECT mgrepl.groups_end_orphans()", 5000},
 	{"SELECT mgrepl.break_group_deadlocks()", 500},
 	{"SELECT mgrepl.analyze_shards(name) FROM mgrepl.groups", 60000},

@@ -26,6 +26,7 @@
 #include "pg/followers/keeper.h"
 #include "pg/followers/progress.h"
 #include "pg/groups/groups.h"
+#include "pg/groups/monitor/group_conditions.h"
 #include "pg/hooks/shmem_init.h"
 #include "pg/identity/closed.h"
 #include "pg/lock/open_writers.h"
@@ -114,6 +115,7 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(mgrepl_progress_shmem_size());
 	RequestNamedLWLockTranche(TRANCHE, 1);
 	RequestAddinShmemSpace(mgrepl_verify_shmem_size());
+	RequestAddinShmemSpace(mgrepl_group_conditions_shmem_size());
 	RequestAddinShmemSpace(mgrepl_group_report_shmem_size());
 	RequestAddinShmemSpace(mgrepl_group_members_shmem_size());
 }
@@ -253,6 +255,7 @@ mgrepl_shmem_startup(void)
 	}
 	mgrepl_counters_shmem_init();
 	mgrepl_verify_shmem_init();
+	mgrepl_group_conditions_shmem_init();
 	mgrepl_group_report_shmem_init();
 	mgrepl_group_members_shmem_init();
 	mgrepl_database_map_shmem_init();
