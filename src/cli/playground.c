@@ -104,7 +104,6 @@ add_node_options(mg_program *program, const place *p, int node)
 	mg_program_add(program, "--pgdata=%s/n%d", p->dir, node);
 	mg_program_add(program, "--log=%s/n%d.log", p->dir, node);
 	mg_program_add(program, "--listen-address=127.0.0.1:%d", p->port + NODES_MAX + node - 1);
-	mg_program_add(program, "--node-name=n%d", node);
 	mg_program_add(program, "--server-port=%d", p->port + node - 1);
 	mg_program_add(program, "--set=unix_socket_directories=\"%s\"", p->dir);
 	mg_program_add(program, "--set=listen_addresses=127.0.0.1");
@@ -166,7 +165,7 @@ make_first(const place *p)
 	mg_program_add(&program, "--cluster-name=playground%s%s", p->group[0] ? "-" : "", p->group);
 	if (p->group[0] == '\0')
 		mg_program_add(&program, "--set=max_prepared_transactions=100");
-	cli_program_add(&program, (const char *const[]) {"--username=postgres", "--invite=", "--network=127.0.0.1/32",
+	cli_program_add(&program, (const char *const[]) {"--node-name=n1", "--username=postgres", "--invite=", "--network=127.0.0.1/32",
 		"--set=mgrepl.gcache_size=128MB", "--set=shared_buffers=32MB", "--", "--no-sync", "--locale=C.UTF-8", "--auth-local=trust", NULL});
 	mg_program_add(&program, "--pwfile=%s/password", p->dir);
 	return run(&program, "init");

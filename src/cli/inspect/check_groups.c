@@ -166,7 +166,6 @@ open_transparent(PGconn *like)
 	PGconn	   *conn = cli_connect_alike(like, PQhost(like), PQport(like));
 
 	if (cli_execute(conn, "SET mgrepl.mode = transparent") &&
-		cli_execute(conn, "SET search_path = pg_catalog") &&
 		cli_execute(conn, "SET lock_timeout = '" LOCK_WAIT "'"))
 		return conn;
 	PQfinish(conn);

@@ -5,6 +5,8 @@
  */
 #include "cli/inspect/group_status.h"
 
+#include <stdlib.h>
+
 #include "cli/inspect/check_groups.h"
 
 #define GROUP_OF(name) "format('group %s of database %s', " name ", database)"
@@ -61,6 +63,19 @@ static const source sources[] = {
 
 #define N_SOURCES ((int) (sizeof(sources) / sizeof(sources[0])))
 
+/* Each database has its own view of global checkpoints. */
+static const char last_checkpoint_sql[] =
+"SELECT jsonb_build_object('database', current_database(), 'name', name, 'taken', taken,"
+" 'age_seconds', extract(epoch FROM clock_timestamp() - taken)::bigint) FROM (SELECT) one"
+" LEFT JOIN (SELECT * FROM mgrepl.global_checkpoints ORDER BY taken DESC LIMIT 1) c ON true";
+
+#define CHECKPOINTS "('[' || $1 || ']')::jsonb"
+
+static const char checkpoints_sql[] =
+"SELECT database, coalesce(name, 'NONE') AS \"last global checkpoint\","
+" age_seconds || ' s ago' AS taken"
+" FROM jsonb_to_recordset(" CHECKPOINTS ") c (database text, name text, age_seconds bigint)";
+
 /* The rows of conditions have been reported already. */
 static const char advice_sql[] =
 "SELECT format('%s in group %s of database %s', node, $1::text, $2::text), finding, why,"
@@ -78,38 +93,85 @@ may_read(PGconn *conn, const char *view)
 	return found;
 }
 
+/* Returns a JSON object in a row, or no row if that database cannot tell. */
+static PGresult *
+read_checkpoint(PGconn *conn, const char *database)
+{
+	PGconn	   *own = cli_connect_alike_to(conn, PQhost(conn), PQport(conn), database);
+	PGresult   *row = cli_exec(own, last_checkpoint_sql);
+
+	PQfinish(own);
+	return row;
+}
+
+/* Runs a query whose parameter is a JSON array of each database's last global checkpoint. */
+static PGresult *
+query_checkpoints(PGconn *conn, const char *sql)
+{
+	PGresult   *databases = NULL;
+	PGresult   *result = NULL;
+	const char *separator = "";
+	char	   *array = NULL;
+	size_t		len;
+	FILE	   *text = open_memstream(&array, &len);
+
+	if (may_read(conn, "mgrepl.stat_groups"))
+		databases = cli_exec(conn, "SELECT DISTINCT database FROM mgrepl.stat_groups ORDER BY 1");
+	for (int i = 0; text != NULL && i < PQntuples(databases); i++)
+	{
+		PGresult   *row = read_checkpoint(conn, PQgetvalue(databases, i, 0));
+
+		if (PQntuples(row) == 1)
+		{
+			fprintf(text, "%s%s", separator, PQgetvalue(row, 0, 0));
+			separator = ",";
+		}
+		PQclear(row);
+	}
+	if (text == NULL || fclose(text) != 0)
+		cli_error("out of memory");
+	else
+		result = cli_query(conn, sql, 1, (const char *[]) {array});
+	PQclear(databases);
+	free(array);
+	return result;
+}
+
+/* Takes the result of a query, which may be NULL, and frees it. */
+static bool
+print_rows(PGresult *rows, void (*print) (PGresult *rows))
+{
+	bool		good = rows != NULL;
+
+	if (PQntuples(rows) > 0)
+	{
+		putchar('\n');
+		print(rows);
+	}
+	PQclear(rows);
+	return good;
+}
+
 bool
 cli_groups_print(PGconn *conn, void (*print) (PGresult *rows))
 {
 	for (const source *s = sources; s < sources + N_SOURCES; s++)
-	{
-		PGresult   *rows;
-
-		if (!may_read(conn, s->view))
-			continue;
-		rows = cli_query(conn, s->status_sql, 0, NULL);
-		if (rows == NULL)
+		if (may_read(conn, s->view) && !print_rows(cli_query(conn, s->status_sql, 0, NULL), print))
 			return false;
-		if (PQntuples(rows) > 0)
-		{
-			putchar('\n');
-			print(rows);
-		}
-		PQclear(rows);
-	}
-	return true;
+	return print_rows(query_checkpoints(conn, checkpoints_sql), print);
 }
 
-void
-cli_groups_json_sql(PGconn *conn, char to[CLI_TEXT_MAX])
+PGresult *
+cli_groups_json(PGconn *conn)
 {
-	snprintf(to, CLI_TEXT_MAX, "jsonb_build_object(");
+	char		sql[CLI_TEXT_MAX] = "SELECT jsonb_build_object(";
+
 	for (const source *s = sources; s < sources + N_SOURCES; s++)
-		(void) cli_append(to, CLI_TEXT_MAX,
-						  "%s'%s', (SELECT coalesce(jsonb_agg(to_jsonb(v)), '[]') FROM %s v)",
-						  s > sources ? ", " : "", s->key,
-						  may_read(conn, s->view) ? s->view : "(SELECT WHERE false)");
-	(void) cli_append(to, CLI_TEXT_MAX, ")");
+		(void) cli_append(sql, sizeof(sql),
+						  "'%s', (SELECT coalesce(jsonb_agg(to_jsonb(v)), '[]') FROM %s v), ",
+						  s->key, may_read(conn, s->view) ? s->view : "(SELECT WHERE false)");
+	(void) cli_append(sql, sizeof(sql), "'global_checkpoints', " CHECKPOINTS ")");
+	return query_checkpoints(conn, sql);
 }
 
 /* Takes the result of a doctor_sql, which may be NULL, and frees it. */

@@ -12,8 +12,8 @@
 /* The tables of "status", which never wait for a group.  `print` gets those that have rows. */
 extern bool cli_groups_print(PGconn *conn, void (*print) (PGresult *rows));
 
-/* The same for "status --json", as a SQL expression of type jsonb */
-extern void cli_groups_json_sql(PGconn *conn, char to[CLI_TEXT_MAX]);
+/* The same for "status --json", as one JSON object */
+extern PGresult *cli_groups_json(PGconn *conn);
 
 /* Passes the findings of "doctor" to `tell`, and prints its notes.  Contacts the groups. */
 typedef void (*cli_finding_receiver) (const char *subject, const char *finding, const char *why,

@@ -56,7 +56,7 @@ has_chains(PGconn *conn)
  * older SQL objects lack.
  */
 static PGresult *
-query_with_health(PGconn *conn, const char *sql)
+query_with_health(PGconn *conn, const char *parameter, const char *sql)
 {
 	char		whole[CLI_TEXT_MAX] = "";
 
@@ -65,7 +65,7 @@ query_with_health(PGconn *conn, const char *sql)
 					  cli_has_health(conn) ? "TABLE mgrepl.member_health" :
 					  "SELECT name, address, role, NULL::text AS condition, NULL::bigint AS behind, NULL::float8 AS behind_seconds,"
 					  " NULL::timestamptz AS absent_since FROM mgrepl.members", sql);
-	return cli_query(conn, whole, 0, NULL);
+	return cli_query(conn, whole, parameter != NULL, &parameter);
 }
 
 bool
@@ -102,19 +102,16 @@ print_chains(PGconn *conn)
 static bool
 print_json(PGconn *conn)
 {
-	char		groups[CLI_TEXT_MAX];
-	char		sql[CLI_TEXT_MAX] = "";
-	PGresult   *rows;
+	PGresult   *groups = cli_groups_json(conn);
+	PGresult   *rows = groups == NULL ? NULL : query_with_health(conn, PQgetvalue(groups, 0, 0),
+								 "SELECT pg_catalog.jsonb_pretty($1::jsonb || pg_catalog.jsonb_build_object("
+								 "'status', (SELECT pg_catalog.jsonb_object_agg(s.name, s.value) FROM mgrepl.status s),"
+								 "'members', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(m) ORDER BY m.id), '[]') FROM mgrepl.members m),"
+								 "'health', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(h) ORDER BY h.name), '[]') FROM h),"
+								 "'backup_chains', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(b)), '[]') FROM b),"
+								 "'transfers', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(t)), '[]') FROM mgrepl.transfer_progress t)))");
 
-	cli_groups_json_sql(conn, groups);
-	(void) cli_append(sql, sizeof(sql),
-					  "SELECT pg_catalog.jsonb_pretty(%s || pg_catalog.jsonb_build_object("
-					  "'status', (SELECT pg_catalog.jsonb_object_agg(s.name, s.value) FROM mgrepl.status s),"
-					  "'members', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(m) ORDER BY m.id), '[]') FROM mgrepl.members m),"
-					  "'health', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(h) ORDER BY h.name), '[]') FROM h),"
-					  "'backup_chains', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(b)), '[]') FROM b),"
-					  "'transfers', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(t)), '[]') FROM mgrepl.transfer_progress t)))", groups);
-	rows = query_with_health(conn, sql);
+	PQclear(groups);
 	if (rows != NULL)
 		puts(PQgetvalue(rows, 0, 0));
 	PQclear(rows);
@@ -132,7 +129,7 @@ print_text(PGconn *conn)
 								   " (11, 'MISSING', 'missing_transactions')) AS v (n, label, name) ON s.name = v.name"
 								   " WHERE s.value IS NOT NULL ORDER BY v.n", 0, NULL);
 	PGresult   *members = status == NULL ? NULL :
-		query_with_health(conn,
+		query_with_health(conn, NULL,
 						  "SELECT coalesce(m.name, h.name) || CASE WHEN m.is_self THEN ' *' ELSE '' END AS name,"
 						  " coalesce(m.address, h.address) AS address,"
 						  " CASE WHEN m.is_leader THEN 'leader' WHEN m.role = 'data' THEN 'follower' ELSE coalesce(m.role, h.role) END AS role,"

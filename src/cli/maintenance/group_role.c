@@ -131,7 +131,6 @@ create_role(PGconn *main_conn, const cli_group_plan *plan, const mg_login *login
 												 "scram-sha-256");
 	const char *values[] = {login->role, plan->purpose, verifier};
 	bool		good = conn != NULL && verifier != NULL &&
-		cli_execute(conn, "SET search_path = pg_catalog") &&
 		cli_execute_rows(conn, cli_query(conn, create_role_sql, 3, values));
 
 	if (verifier == NULL)

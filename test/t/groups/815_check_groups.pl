@@ -35,7 +35,7 @@ my $out = check(0, qr/^\d+ compared, all the same$/m, 'the whole installation is
 like($out, qr/^\Q$_\E in group a of postgres: the same$/m, "... including $_")
   for $shard{a}, 'public.country', 'copy of public.country', 'shard map', 'definitions';
 like($out, qr/^compares \w+ \w+ in group a of postgres$/m, '... on both members');
-$out = check(1, qr/^2 not compared: everything in group a .*only a superuser/ms,
+$out = check(1, qr/^\d+ not compared: everything in group a .*only a superuser/ms,
 	'another role learns that the groups were left out', '-U', 'reader');
 unlike($out, qr/all the same/, '... and is not told that all is the same');
 

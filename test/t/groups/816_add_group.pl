@@ -138,6 +138,7 @@ ends(MgCluster::tool('', qw(add-group --prepared -d), at('q', 'piped'), 'b'),
 		'check covers the groups of all databases')->{out});
 }
 wait_tool('status', qr/^shop +a +n2 +127.0.0.1:\d+ +\d+ of \d+ +\d+ s ago +ok$/m, 'status lists members');
+wait_tool('status', qr/^shop +mgrepl_gcp_\w+ +\d+ s ago$/m, '... and the last global checkpoint');
 wait_tool('doctor', qr/^only the conditions of group a of database shop were read/m,
 	'doctor says that it has not read the advice of a group');
 sql(at('a'), 'GRANT pg_monitor TO shards_shop', 'ALTER SYSTEM SET fsync = off', 'SELECT pg_reload_conf()');
