@@ -99,6 +99,14 @@ ends(add_group('shop', '--group-database=template1', 'a'), 5,
 
 # ---- a new database, and repetitions ----
 
+# As on another machine, only the rules of add-group admit the query nodes from now on.
+for my $file (map { "$dir/a/$_/pg_hba.conf" } qw(n1 n2))
+{
+	my $rules = slurp_file($file) =~ s/^host +all +all .*\n//mgr;
+	unlink $file;
+	PostgreSQL::Test::Utils::append_to_file($file, $rules);
+}
+
 ends(add_group('shop', '--network=192.0.2.0/24', 'a'), 1, qr/pg_hba.conf.*--network/s,
 	'a group that does not admit the query node is not added');
 ends(add_group('shop', 'a'), 0, qr/is added to database "shop"/, 'the repeated command adds it');
