@@ -6,15 +6,13 @@
 CREATE FUNCTION mgrepl.group_conditions_read(target text)
 RETURNS TABLE (database text, group_name text, node text, condition text, finding text,
     detail text, why text, remedy text, is_fault boolean)
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET mgrepl.group_timeout = 2000
 AS $$
 BEGIN
     IF EXISTS (SELECT FROM mgrepl.stat_groups g
                WHERE (g.database, g.name) = (current_database(), target) AND NOT g.reachable) THEN
         RETURN;
     END IF;
-    PERFORM set_config('mgrepl.group_timeout', '2s', true)
-    WHERE current_setting('mgrepl.group_timeout', true) IS NOT NULL;
     RETURN QUERY SELECT current_database()::text, target, r[1], r[2], r[3], r[4], r[5], r[6],
         r[7]::boolean
     FROM mgrepl.group_query_apart(target,
