@@ -2,9 +2,9 @@
  * cli/inspect/check_groups.c - see check_groups.h.
  *
  * No snapshot spans the two clusters, so a transaction that is committing looks like a difference.
- * A difference of the map counts if it stays for several rounds.  One of a reference table counts if
- * it is found while the table is locked in both clusters; the lock in the group waits for prepared
- * transactions.
+ * A difference of the map counts if it stays for several rounds.  One of a reference table counts
+ * if it is found while the table is locked in both clusters; the lock in the group waits for
+ * prepared transactions.
  */
 #include "cli/inspect/check_groups.h"
 
@@ -94,7 +94,8 @@ append_option(char conninfo[CLI_TEXT_MAX], const char *keyword, const char *valu
 		return true;
 	good = cli_append(conninfo, CLI_TEXT_MAX, " %s='", keyword);
 	for (; good && *value != '\0'; value++)
-		good = cli_append(conninfo, CLI_TEXT_MAX, "%s%c", strchr("'\\", *value) ? "\\" : "", *value);
+		good = cli_append(conninfo, CLI_TEXT_MAX, "%s%c",
+						  strchr("'\\", *value) != NULL ? "\\" : "", *value);
 	return good && cli_append(conninfo, CLI_TEXT_MAX, "'");
 }
 
@@ -231,7 +232,7 @@ typedef struct copies
 	char		buckets[32];
 } copies;
 
-/* Hashes the buckets of both, or the rows of these buckets.  Returns the result of `sql` on them. */
+/* Hashes the buckets of both, or the rows of these buckets, and runs `sql` on the results. */
 static PGresult *
 compare_hashes(copies *c, const char *among, const char *sql)
 {
@@ -244,8 +245,8 @@ compare_hashes(copies *c, const char *among, const char *sql)
 		if (c->hashes[i] == NULL)
 			return NULL;
 	}
-	return cli_query(c->conns[0], sql, 2,
-					 (const char *[]) {PQgetvalue(c->hashes[0], 0, 0), PQgetvalue(c->hashes[1], 0, 0)});
+	return cli_query(c->conns[0], sql, 2, (const char *[]) {PQgetvalue(c->hashes[0], 0, 0),
+					 PQgetvalue(c->hashes[1], 0, 0)});
 }
 
 /* Writers lock the table in the same order. */

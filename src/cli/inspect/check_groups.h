@@ -1,10 +1,10 @@
 /*
  * cli/inspect/check_groups.h - what "mgreplctl check" compares between a query node and its groups.
  *
- * The program logs in to the members itself, with the groups' unprivileged role, whose password only
- * a superuser of the query cluster can read.  So a comparison has no time limit, and needs nothing
- * of a group's release.  `query` is a session in the database that has the groups, and `table` is
- * the OID of the only table to check, or NULL.  Failures are reported here.
+ * The program logs in to the members itself, with the groups' unprivileged role, whose password
+ * only a superuser of the query cluster can read.  So a comparison has no time limit, and needs
+ * nothing of a group's release.  `query` is a session in the database that has the groups, and
+ * `table` is the OID of the only table to check, or NULL.  Failures are reported here.
  */
 #ifndef MG_CLI_CHECK_GROUPS_H
 #define MG_CLI_CHECK_GROUPS_H
@@ -27,7 +27,7 @@ extern PGconn *cli_groups_connect(PGconn *query, const char *group);
 extern PGresult *cli_groups_reference_tables(PGconn *query, const char *table);
 
 /*
- * These print their result under the name `label`, and return CLI_DONE, CLI_DIFFERENT or CLI_FAILED.
+ * These print their result under `label`, and return CLI_DONE, CLI_DIFFERENT or CLI_FAILED.
  * The first tests whether the group has exactly the shards that the map gives it.  The second
  * compares a reference table with its copy, and blocks its writers to confirm a difference.
  */

@@ -1,11 +1,11 @@
 /*
  * cli/maintenance/add_group.c - makes another cluster a node group of a database.
  *
- * The command prepares the group (group_role.h), and then calls mgrepl.add_group(), which is atomic.
- * So a repetition either finds the group added, or may replace a password that nobody has.
+ * The command prepares the group (group_role.h), and then calls mgrepl.add_group(), which is
+ * atomic.  So a repetition either finds the group added, or may replace a password that nobody has.
  *
  * That needs a superuser in both clusters, and "mgreplctl init" admits none over the network.  For
- * such clusters, the two halves run on their own machines, and a pipe carries the connection string.
+ * such clusters, the two halves run on their own machines, and a pipe connects them.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -35,7 +35,7 @@ static const char inactive_sql[] =
 "SELECT format('the node of the %s is %s', $1::text, value), 'Run mgreplctl status on it.'"
 " FROM mgrepl.status WHERE name = 'node_state' AND value NOT IN ('SYNCED', 'DONOR')";
 
-/* The password is a parameter.  The lock keeps two commands from replacing each other's password. */
+/* The password is a parameter.  The lock keeps a concurrent command from replacing it. */
 static const char query_session_sql[] =
 "VALUES ('SET log_parameter_max_length = 0'), ('SET log_parameter_max_length_on_error = 0'),"
 " ('SET client_min_messages = warning'), ('SET mgrepl.mode = transparent'),"
@@ -70,11 +70,9 @@ connect_superuser(const cli_target *target, const char *which, PGconn **conn)
 {
 	int			code = cli_member_connect(target, NULL, conn);
 
-	if (code != CLI_DONE)
-		return code;
-	if (!cli_no_problem(cli_query(*conn, unable_sql, 1, &which)))
+	if (code == CLI_DONE && !cli_no_problem(cli_query(*conn, unable_sql, 1, &which)))
 		return CLI_REFUSED;
-	return CLI_DONE;
+	return code;
 }
 
 static int
@@ -243,7 +241,8 @@ add_prepared(PGconn *query, const char *name, const char *conninfo)
 	if (exists[0] != 't')
 		return add(query, name, conninfo);
 	if (!cli_execute(query, "BEGIN") ||
-		!use_group(query, "SELECT mgrepl.alter_group($1, $2)", 2, (const char *[]) {name, conninfo}))
+		!use_group(query, "SELECT mgrepl.alter_group($1, $2)", 2,
+				   (const char *[]) {name, conninfo}))
 		return CLI_FAILED;
 	if (!cli_no_problem(cli_query(query, other_sql, 1, &name)))
 		return CLI_REFUSED;

@@ -31,7 +31,7 @@ static const char problems_sql[] =
 " format('Its comment is %L. Choose another database with --group-database, or drop the role and"
 " its objects if no query cluster needs them.', c)"
 " FROM pg_roles r, shobj_description(r.oid, 'pg_authid') c WHERE rolname = $3"
-" AND (c IS DISTINCT FROM $4 OR EXISTS (SELECT FROM pg_shdepend s JOIN pg_database d ON d.oid = dbid"
+" AND (c IS DISTINCT FROM $4 OR EXISTS (SELECT FROM pg_shdepend"
 "  WHERE refobjid = r.oid AND deptype = 'o' AND classid = 'pg_class'::regclass))";
 
 static const char create_database_sql[] =

@@ -19,8 +19,7 @@ BEGIN
         'SELECT node, condition, concat(finding, '' in database '' || quote_ident(database)),'
         ' detail, why, remedy, is_fault FROM mgrepl.conditions'
         ' ORDER BY is_fault DESC, cardinality(forbids) DESC, node LIMIT 8') r;
-EXCEPTION WHEN connection_exception OR operator_intervention OR insufficient_resources
-    OR object_not_in_prerequisite_state THEN
+EXCEPTION WHEN OTHERS THEN
     RAISE DEBUG 'could not read the conditions of group "%": %', target, SQLERRM;
 END
 $$;
