@@ -1,7 +1,7 @@
 /*
  * cli/inspect/group_status.c - see group_status.h.
  *
- * Unusable members are conditions of the query nodes, which "doctor" reports with the others.
+ * Unusable members are rows of mgrepl.advice, which "doctor" reports with the others.
  */
 #include "cli/inspect/group_status.h"
 
