@@ -55,12 +55,17 @@ static const char create_role_sql[] =
 " UNION ALL SELECT format('GRANT USAGE, CREATE ON SCHEMA public TO %I', $1)"
 " WHERE to_regnamespace('public') IS NOT NULL";
 
-/* pg_hba.conf cannot express every name.  The parameters are the database, role and networks. */
+/* Even in quotes, some characters have a meaning in pg_hba.conf or mgrepl.hba_rules. */
+static const char unfit_name_sql[] =
+"SELECT format('an access rule cannot name database \"%s\"', $1::text),"
+" 'Choose a name of letters, digits, spaces and the characters _.- with --group-database.'"
+" WHERE $1 !~ '^[[:alnum:]_ .-]+$'";
+
+/* The parameters are the database, role and networks. */
 static const char rules_sql[] =
-"SELECT string_agg(format('%s %s %s %s scram-sha-256',"
+"SELECT string_agg(format('%s \"%s\" \"%s\" %s scram-sha-256',"
 " CASE WHEN current_setting('ssl')::boolean THEN 'hostssl' ELSE 'host' END,"
-" CASE WHEN $1::text ~ '^[[:alnum:]_ .-]+$' THEN '\"' || $1 || '\"' ELSE 'all' END,"
-" '\"' || $2 || '\"', n), chr(10))"
+" $1::text, $2::text, n), chr(10))"
 " FROM regexp_split_to_table($3, '[,[:space:]]+') n WHERE n <> ''";
 
 static const char members_sql[] =
@@ -72,9 +77,13 @@ int
 cli_group_admit(PGconn *conn, const cli_group_plan *plan, const char *role)
 {
 	const char *values[] = {plan->database, role, plan->networks};
-	PGresult   *rules = cli_query(conn, rules_sql, 3, values);
-	int			code = rules != NULL ? cli_hba_add(conn, PQgetvalue(rules, 0, 0)) : CLI_FAILED;
+	PGresult   *rules;
+	int			code;
 
+	if (!cli_no_problem(cli_query(conn, unfit_name_sql, 1, values)))
+		return CLI_REFUSED;
+	rules = cli_query(conn, rules_sql, 3, values);
+	code = rules != NULL ? cli_hba_add(conn, PQgetvalue(rules, 0, 0)) : CLI_FAILED;
 	PQclear(rules);
 	if (code == CLI_DONE)
 		cli_say("the group admits role \"%s\" from %s", role, plan->networks);
@@ -157,7 +166,8 @@ cli_group_prepare(PGconn *conn, const cli_group_plan *plan, char conninfo[CLI_TE
 	if (!cli_value(conn, role_sql, plan->database, role, sizeof(role)))
 		return CLI_FAILED;
 	snprintf(login.role, sizeof(login.role), "%s", role);
-	if (!cli_no_problem(cli_query(conn, problems_sql, 4, values)) ||
+	if (!cli_no_problem(cli_query(conn, unfit_name_sql, 1, values)) ||
+		!cli_no_problem(cli_query(conn, problems_sql, 4, values)) ||
 		!make_conninfo(conn, plan, &login, conninfo))
 		return CLI_REFUSED;
 	if (!create_database(conn, plan) || !create_role(conn, plan, &login))

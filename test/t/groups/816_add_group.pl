@@ -91,6 +91,8 @@ like(slurp_file("$dir/a/$_/pg_hba.conf"), qr{^host\w* "postgres" "shards_postgre
 ends(add_group('postgres', 'a b'), 2, qr/name of a group/, 'an invalid name');
 ends(add_group('postgres', '--network=x', 'b'), 2, qr/not a list of networks/, 'an invalid network');
 ends(add_group('postgres', '--group=' . at('q'), 'b'), 5, qr/query cluster itself/, 'the same cluster');
+ends(add_group('postgres', '--group-database=/x', 'b'), 5, qr/access rule cannot name/,
+	'a database that needs a rule for all databases');
 ends(add_group('postgres', 'b'), 5, qr/"shards_postgres" .* already in use/, 'a group in use');
 sql(at('q'), q{CREATE DATABASE shop TEMPLATE template0 ENCODING 'LATIN1' LOCALE 'C'},
 	'CREATE DATABASE piped', 'ALTER SYSTEM SET log_statement = "all"', 'SELECT pg_reload_conf()');
