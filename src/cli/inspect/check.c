@@ -950,10 +950,11 @@ disconnect_all(const PGconn *first)
 
 /* ---- node groups ---- */
 
-/* Compares a group's members: these tables, or with NULL all that the group's role owns.  Returns `code`, or what is worse. */
+/* Compares a group's members: these tables, and with `everything` also the definitions and what else the group's role owns.  Returns `code`, or what is worse. */
 static int
-check_members(PGconn *member, const char *tables, int code)
+check_members(PGconn *member, const char *tables, bool everything, int code)
 {
+	const char *values[] = {tables[0] != '\0' ? tables : NULL, everything ? "true" : "false"};
 	int			n_differing = differing.n;
 
 	if (connect_all(member) != CLI_DONE)
@@ -961,10 +962,10 @@ check_members(PGconn *member, const char *tables, int code)
 	else
 	{
 		say_nodes();
-		if (tables == NULL)
+		if (everything)
 			code = check_definitions(code);
-		code = check(NULL, cli_query(member, NAMES_OF_TABLES " WHERE " IS_CHECKED " AND pg_catalog.pg_has_role(c.relowner, 'USAGE')"
-									 " AND coalesce(c.oid::pg_catalog.regclass::text = ANY ($1), true) " IN_ORDER, 1, &tables), false, code);
+		code = check(NULL, cli_query(member, NAMES_OF_TABLES " WHERE " IS_CHECKED " AND (c.oid IN (SELECT pg_catalog.to_regclass(pg_catalog.unnest($1::text[])))"
+									 " OR $2 AND pg_catalog.pg_has_role(c.relowner, 'USAGE')) " IN_ORDER, 2, values), false, code);
 	}
 	if (differing.n > n_differing)
 		cli_hint("To repair the members of %s, run mgreplctl check --repair as a superuser on one of them.", group_label);
@@ -1016,7 +1017,7 @@ check_group(const PGresult *groups, int row, const char *oid, int code)
 		code = note("everything", CLI_FAILED, code);
 	else
 	{
-		code = check_members(member, oid != NULL ? PQgetvalue(groups, row, CLI_GROUP_TABLES) : NULL, code);
+		code = check_members(member, PQgetvalue(groups, row, CLI_GROUP_TABLES), oid == NULL, code);
 		code = check_against_query_node(query, member, group, oid, code);
 	}
 	PQfinish(member);
@@ -1048,7 +1049,7 @@ check_everywhere(const char *name, const char *oid, bool repairs, int code)
 
 /* ---- the command ---- */
 
-/* Accepts every name that the result can list; a table of that name has precedence.  NULL is "everything". */
+/* Accepts every name that the result can list for this cluster; a table of that name has precedence.  NULL is "everything". */
 static int
 check_object(const char *name, bool repairs, int code)
 {

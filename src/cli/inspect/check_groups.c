@@ -25,8 +25,10 @@ static const char has_groups_sql[] =
 static const char groups_sql[] =
 "SELECT name, names, $1::oid IN (SELECT unnest(ARRAY[table_name, shard_name]) FROM mgrepl.shards)"
 " FROM mgrepl.groups, LATERAL (SELECT array_agg(t::text) FROM ("
-"  SELECT shard_name FROM mgrepl.shards WHERE group_name = name AND $1 IN (table_name, shard_name)"
-"  UNION ALL SELECT table_name FROM mgrepl.reference_tables WHERE table_name = $1) t (t)) n (names)"
+"  SELECT shard_name FROM mgrepl.shards"
+"  WHERE group_name = name AND ($1::oid IS NULL OR $1 IN (table_name, shard_name))"
+"  UNION ALL SELECT table_name FROM mgrepl.reference_tables"
+"  WHERE $1 IS NULL OR table_name = $1) t (t)) n (names)"
 " WHERE $1 IS NULL OR names IS NOT NULL ORDER BY name";
 
 static const char options_sql[] =
@@ -211,13 +213,19 @@ int
 cli_groups_check_map(PGconn *query, PGconn *member, const char *group, const char *table,
 					 const char *label)
 {
-	PGresult   *found = find_misplaced(query, member, group, table);
+	/* A node that lags behind a move would otherwise differ in every round. */
+	PGconn	   *conns[] = {open_transparent(query), open_transparent(member)};
+	PGresult   *found = NULL;
 
+	if (conns[0] != NULL && conns[1] != NULL)
+		found = find_misplaced(conns[0], conns[1], group, table);
 	for (int round = 1; round < MAP_ROUNDS && PQntuples(found) > 0; round++)
 	{
 		PQclear(found);
-		found = cli_pause(MAP_PAUSE_MS) ? find_misplaced(query, member, group, table) : NULL;
+		found = cli_pause(MAP_PAUSE_MS) ? find_misplaced(conns[0], conns[1], group, table) : NULL;
 	}
+	PQfinish(conns[0]);
+	PQfinish(conns[1]);
 	return report(label, "shards differ", found, "If mgrepl.in_doubt is empty, the group was "
 				  "changed directly, or the clusters were restored to different points.");
 }

@@ -16,7 +16,7 @@ extern PGresult *cli_groups_list(PGconn *query, const char *table);
 enum
 {
 	CLI_GROUP_NAME,
-	CLI_GROUP_TABLES,			/* an array of the table's names in that group; null without one */
+	CLI_GROUP_TABLES,			/* an array of the names of those shards and copies, or null */
 	CLI_GROUP_IS_SHARDED		/* the query cluster has no rows of the table */
 };
 
@@ -28,8 +28,9 @@ extern PGresult *cli_groups_reference_tables(PGconn *query, const char *table);
 
 /*
  * These print their result under `label`, and return CLI_DONE, CLI_DIFFERENT or CLI_FAILED.
- * The first tests whether the group has exactly the shards that the map gives it.  The second
- * compares a reference table with its copy, and blocks its writers to confirm a difference.
+ * The first tests whether the group has the shards that the map gives it, and none that the map
+ * gives another group.  The second compares a reference table with its copy, and blocks its
+ * writers to confirm a difference.
  */
 extern int	cli_groups_check_map(PGconn *query, PGconn *member, const char *group,
 								 const char *table, const char *label);

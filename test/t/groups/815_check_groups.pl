@@ -8,7 +8,8 @@ use IPC::Run;
 use MgGroups;
 use Test::More;
 
-my $rig = MgGroups->new(calm => 1, groups => [ 2, 1 ]);
+my $rig = MgGroups->new(calm => 1, query_nodes => 2, groups => [ 2, 1 ],
+	query => { conf => "listen_addresses = '127.0.0.1'" });
 my ($q, $group_a, $group_b) = ($rig->query, $rig->groups);
 
 sub check
@@ -46,6 +47,9 @@ my $locally = 'SET mgrepl.replicate = off;';
 $group_a->sql(2, "$locally UPDATE $shard{a} SET v = 'damaged' WHERE id = $id");
 check(6, qr/^\Q$shard{a}\E in group a of postgres: 1 rows differ.*\n  \{"id": $id\}: /m,
 	'a check of the sharded table names the damaged row', '"Account"');
+$group_a->sql(1, "ALTER TABLE $shard{a} OWNER TO CURRENT_USER; GRANT ALL ON $shard{a} TO shards");
+check(6, qr/ 1 differ: \Q$shard{a}\E in group a/, '... also if another role owns the shard');
+$group_a->sql(1, "ALTER TABLE $shard{a} OWNER TO shards");
 $group_a->sql(2, "$locally UPDATE $shard{a} SET v = 'x' WHERE id = $id");
 
 # ---- a reference copy ----
@@ -60,10 +64,11 @@ $group_b->sql(1, q{UPDATE country SET v = 'x' WHERE id = 7; INSERT INTO country 
 # A writer's uncommitted or committing rows are no difference.
 my $script = PostgreSQL::Test::Utils::tempdir() . '/update.sql';
 PostgreSQL::Test::Utils::append_to_file($script, 'UPDATE country SET v = random() WHERE id = 1');
-my $writer = IPC::Run::start([ qw(pgbench -n -T 600 -f), $script, $q->node(1)->connstr('postgres') ],
+my $writer = IPC::Run::start([ qw(pgbench -n -T 600 -f), $script, $q->node(2)->connstr('postgres') ],
 	'<', '/dev/null', '>&', '/dev/null');
 $q->wait_sql(1, q{SELECT v <> 'x' FROM country WHERE id = 1});
-check(0, qr/all the same/, 'a reference table is compared while it is written', 'country');
+check(0, qr/all the same/, 'a reference table is compared while another node writes it', 'country')
+  for 1 .. 3;
 $writer->kill_kill;
 
 # ---- the map ----
