@@ -240,24 +240,32 @@ print_shell_word(const char *word)
 	putchar('\'');
 }
 
+void
+cli_print_command(const char *const *args)
+{
+	char		path[PATH_MAX];
+
+	fputs(cli_quiet ? "" : "  ", stdout);
+	fputs(cli_was_root() && getenv("SUDO_UID") != NULL ? "sudo " : "", stdout);
+	print_shell_word(program_name(path));
+	for (; *args != NULL; args++)
+	{
+		putchar(' ');
+		print_shell_word(*args);
+	}
+	putchar('\n');
+}
+
 bool
 cli_print_join_command(PGconn *conn, const char *name, const char *option)
 {
 	char		token[MG_TOKEN_BYTES_MAX];
-	char		path[PATH_MAX];
 
 	if (!cli_invite_node(conn, name, CLI_INVITE_MINUTES, false, token))
 		return false;
 	cli_say("\nTo add node \"%s\", run this on its machine within %s minutes:", name,
 			CLI_INVITE_MINUTES);
-	fputs(cli_quiet ? "" : "  ", stdout);
-	fputs(cli_was_root() && getenv("SUDO_UID") != NULL ? "sudo " : "", stdout);
-	print_shell_word(program_name(path));
-	fputs(" join ", stdout);
-	print_shell_word(token);
-	if (option != NULL)
-		printf(" %s", option);
-	putchar('\n');
+	cli_print_command((const char *const[]) {"join", token, option, NULL});
 	return fflush(stdout) == 0;
 }
 

@@ -40,6 +40,9 @@ extern int	cli_be_admitted(const cli_target *target, mg_token *token, const char
 extern bool cli_invite_node(PGconn *conn, const char *name, const char *minutes, bool arbitrator,
 							char token[MG_TOKEN_BYTES_MAX]);
 
+/* Prints a line for a shell that runs mgreplctl with these arguments, which end with NULL. */
+extern void cli_print_command(const char *const *args);
+
 /*
  * Invites a node, and prints the join command for its machine, followed by `option` unless that is
  * NULL.  False: the error has been reported.

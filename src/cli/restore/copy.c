@@ -9,6 +9,7 @@
 #include "cli/restore/files.h"
 #include "cli/restore/gaps.h"
 #include "cli/restore/recovery.h"
+#include "cli/restore/sharding.h"
 #include "cli/restore/staging.h"
 
 static bool
@@ -74,6 +75,8 @@ finish(cli_restore *p, bool *keeps)
 	if (good && !p->staging)
 		cli_say("The server is running on port %s, outside the cluster. To read its tables, set "
 				"mgrepl.dirty_reads = on.", PQport(conn));
+	if (good && !p->staging)
+		cli_sharding_explain_restore(conn, p->backup, true);
 	PQfinish(conn);
 	return good;
 }

@@ -14,16 +14,22 @@
 
 #define HEX_DIGITS	"0123456789ABCDEF"
 
-/* Returns the name of the next file if `step` is 1, and of the previous one if it is -1. */
-static cli_wal_name
-neighbor(cli_wal_name name, int step, off_t file_size)
+uint64_t
+cli_gaps_position(cli_wal_name name, off_t file_size)
 {
-	uint64_t	per_4gb = (UINT64_C(1) << 32) / (uint64_t) file_size;
 	uint64_t	lower = strtoull(name.text + 16, NULL, 16);
-	uint64_t	number;
 
 	name.text[16] = '\0';
-	number = strtoull(name.text + 8, NULL, 16) * per_4gb + lower + (uint64_t) step;
+	return (strtoull(name.text + 8, NULL, 16) << 32) + lower * (uint64_t) file_size;
+}
+
+cli_wal_name
+cli_gaps_neighbor(cli_wal_name name, int step, off_t file_size)
+{
+	uint64_t	per_4gb = (UINT64_C(1) << 32) / (uint64_t) file_size;
+	uint64_t	number = cli_gaps_position(name, file_size) / (uint64_t) file_size;
+
+	number += (uint64_t) step;
 	snprintf(name.text + 8, sizeof(name.text) - 8, "%08" PRIX32 "%08" PRIX32,
 			 (uint32_t) (number / per_4gb), (uint32_t) (number % per_4gb));
 	return name;
@@ -79,6 +85,55 @@ cli_gaps_find_last(const char *directory, cli_wal_name *last)
 	for (const struct dirent *entry; (entry = readdir(dir)) != NULL;)
 		raise_to(last, entry->d_name);
 	closedir(dir);
+	return true;
+}
+
+const char *
+cli_gaps_path(const cli_wal_range *range, cli_wal_name name, char path[CLI_WAL_PATH_BYTES])
+{
+	if (size_in(range->archive, name) > 0)
+		snprintf(path, CLI_WAL_PATH_BYTES, "%s/%s", range->archive, name.text);
+	else
+		snprintf(path, CLI_WAL_PATH_BYTES, "%s/pg_wal/%s", range->backup, name.text);
+	return path;
+}
+
+/* Returns the size of the file that recovery would read, or 0. */
+static off_t
+size_in_range(const cli_wal_range *range, cli_wal_name name)
+{
+	char		path[CLI_WAL_PATH_BYTES];
+	struct stat st;
+
+	return stat(cli_gaps_path(range, name, path), &st) == 0 ? st.st_size : 0;
+}
+
+/* Recovery refuses a file of another size, which a failure can leave at the end of an archive. */
+bool
+cli_gaps_find_range(const char *backup, const char *archive, cli_wal_range *range)
+{
+	cli_wal_name end = {""};
+	off_t		size;
+
+	*range = (cli_wal_range) {.backup = backup,.archive = archive};
+	if (!read_first(backup, &range->first))
+		return false;
+	if (!cli_gaps_find_last(archive, &end))
+	{
+		cli_error("could not open archive \"%s\": %m", archive);
+		return false;
+	}
+	range->file_size = size = size_in_range(range, range->first);
+	if (size == 0 || size > UINT32_MAX || (size & (size - 1)) != 0)
+	{
+		cli_error("the first WAL file of backup \"%s\", %s, is missing or incomplete", backup,
+				  range->first.text);
+		return false;
+	}
+	range->last = range->first;
+	while (size_in_range(range, cli_gaps_neighbor(range->last, 1, size)) == size)
+		range->last = cli_gaps_neighbor(range->last, 1, size);
+	range->has_gap = strcmp(end.text, range->last.text) > 0;
 	return true;
 }
 
@@ -146,13 +201,13 @@ check_directory(const cli_restore *p, cli_wal_name next)
 	if (size == 0 || size > UINT32_MAX)
 		return true;			/* PostgreSQL refuses to recover without a valid first file */
 	while (size_in(p->archive, next) > 0 || size_in(own_wal, next) > 0)
-		next = neighbor(next, 1, size);
+		next = cli_gaps_neighbor(next, 1, size);
 	if (strcmp(last.text, next.text) < 0)
 		return true;
 	cli_error("recovery of this backup cannot reach the end of the archive: WAL file %s is "
 			  "missing, but the archive continues to %s", next.text, last.text);
-	while (size_in(p->archive, neighbor(last, -1, size)) > 0)
-		last = neighbor(last, -1, size);
+	while (size_in(p->archive, cli_gaps_neighbor(last, -1, size)) > 0)
+		last = cli_gaps_neighbor(last, -1, size);
 	snprintf(which, sizeof(which), "%s or a later file", last.text);
 	suggest_backup(p, which);
 	return false;

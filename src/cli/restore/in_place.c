@@ -23,6 +23,7 @@
 #include "cli/restore/local_node.h"
 #include "cli/restore/members.h"
 #include "cli/restore/recovery.h"
+#include "cli/restore/sharding.h"
 #include "cli/supervisor.h"
 #include "core/address.h"
 #include "core/text.h"
@@ -440,6 +441,8 @@ form_cluster(attempt *a)
 	if (good)
 		print_remarks(a, conn);
 	good = good && print_join_commands(a, conn);
+	if (good)
+		cli_sharding_explain_restore(conn, a->plan->backup, false);
 	PQfinish(conn);
 	if (good)
 		return true;

@@ -1,8 +1,14 @@
 /*
  * cli/restore/restore.c - the options of mgreplctl restore.
  */
+#include <string.h>
+
+#include "cli/restore/chain.h"
 #include "cli/restore/copy.h"
 #include "cli/restore/in_place.h"
+#include "cli/restore/installation.h"
+
+#define LIST_COUNT_DEFAULT	1000
 
 static bool
 is_empty(const char *value)
@@ -39,6 +45,80 @@ check_options(const cli_restore *p)
 }
 
 static cli_restore p;
+static cli_installation installation = {.until_us = INT64_MAX};
+static bool plans_installation;
+static bool lists_checkpoints;
+static int	list_count;
+
+/* Takes a value of --cluster or --dropped-group. */
+static bool
+take_repeated(const char *name, const char *value)
+{
+	bool		is_cluster = strcmp(name, "cluster") == 0;
+	int		   *n = is_cluster ? &installation.n_clusters : &installation.n_dropped;
+
+	if (*n == CLI_CLUSTERS_MAX)
+	{
+		cli_error("--%s is specified more than %d times", name, CLI_CLUSTERS_MAX);
+		return false;
+	}
+	(is_cluster ? installation.clusters : installation.dropped)[(*n)++] = value;
+	return true;
+}
+
+/* Checks the options of the two forms that only read archives, and sets the time limit. */
+static bool
+check_search_options(void)
+{
+	const char *form = plans_installation ? "--installation" : "--checkpoints";
+
+	if (p.in_place || p.staging || p.node.pgdata != NULL || p.source != NULL || p.invite != NULL ||
+		p.accepts_earlier_end)
+		cli_error("%s restores nothing itself, and takes no options for a server", form);
+	else if (p.command != NULL)
+		cli_error("%s needs archives that are directories", form);
+	else if (plans_installation && (installation.n_clusters == 0 || lists_checkpoints ||
+									p.backup != NULL || p.archive != NULL))
+		cli_error("--installation needs --cluster for the query cluster and for each group");
+	else if (lists_checkpoints && (p.backup == NULL || p.archive == NULL || p.mark != NULL))
+		cli_error("--checkpoints needs --backup=DIR and --archive=DIR, and takes no mark");
+	else if (p.mark != NULL && p.time != NULL)
+		cli_error("--mark cannot be used with --time");
+	else if (p.time != NULL && !cli_time_parse(p.time, &installation.until_us))
+		cli_error("--time: \"%s\" is not a time with a zone, such as 2027-03-01 14:30:00+00",
+				  p.time);
+	else
+		return true;
+	return false;
+}
+
+static int
+search_archives(void)
+{
+	static cli_chain chain;
+
+	if (!check_search_options())
+		return cli_usage();
+	installation.mark = p.mark;
+	if (plans_installation)
+		return cli_installation_plan(&installation);
+	return cli_chain_open(&chain, p.backup, p.archive, installation.until_us) &&
+		cli_chain_list(&chain, list_count > 0 ? list_count : LIST_COUNT_DEFAULT) ?
+		CLI_DONE : CLI_REFUSED;
+}
+
+static bool
+check_form(void)
+{
+	if (!plans_installation && (installation.n_clusters > 0 || installation.n_dropped > 0 ||
+								installation.database != NULL))
+		cli_error("--cluster, --dropped-group and --database require --installation");
+	else if (!lists_checkpoints && list_count > 0)
+		cli_error("--count requires --checkpoints");
+	else
+		return true;
+	return false;
+}
 
 static int
 run_restore(cli_target *target, const char *const *args)
@@ -46,12 +126,18 @@ run_restore(cli_target *target, const char *const *args)
 	if (!cli_root_leave())
 		return CLI_USAGE;
 	cli_setup_init(&p.node);
+	if (!check_form())
+		return cli_usage();
+	if (plans_installation || lists_checkpoints)
+		return search_archives();
 	p.target = *target;
 	p.node.server.archive = p.archive;
 	if (!check_options(&p))
 		return cli_usage();
 	if (!cli_server_locate(&p.node.server, p.node.pgdata))
 		return CLI_USAGE;
+	if (p.backup != NULL)
+		cli_sharding_warn_of_restore(p.backup, p.mark);
 	if (p.in_place)
 		return cli_restore_in_place(&p);
 	if (p.node.listen_address[0] == '\0')
@@ -64,11 +150,16 @@ const cli_command cli_restore_command = {
 	"--backup=DIR --pgdata=DIR [--staging]\n"
 	"           {--archive=DIR | --restore-command=COMMAND} [--mark=NAME | --time=TIME]\n"
 	"           [OPTIONS]\n"
-	"--in-place [--backup=DIR --archive=DIR] [--mark=NAME | --time=TIME] [OPTIONS]",
+	"--in-place [--backup=DIR --archive=DIR] [--mark=NAME | --time=TIME] [OPTIONS]\n"
+	"--installation --cluster={BACKUP,ARCHIVE | LIST}... [--mark=NAME | --time=TIME]\n"
+	"--checkpoints --backup=DIR --archive=DIR [--time=TIME] [--count=N]",
 	"The first form recovers a copy of the backup, and prints its position. The new server runs on "
 	"port 5499. It neither writes to the archive nor contacts the cluster. The second form closes "
 	"the cluster's members, restores this node, and prints the command for each other node. All "
-	"nodes keep their old data.",
+	"nodes keep their old data. The third form proposes the last global checkpoint that a query "
+	"cluster and all its node groups have, and reports what a restore to it drops. With that "
+	"checkpoint as --mark, it prints the command for each cluster. The fourth form prints the "
+	"LIST that stands for a backup and an archive on another machine.",
 	.options = CLI_OPTIONS(
 		{"backup=DIR", 0, "a base backup in plain format; it is not modified (omit it in place if "
 			"pgBackRest has restored the files)",.text = &p.backup},
@@ -89,6 +180,18 @@ const cli_command cli_restore_command = {
 		{"invite=NAME,...", 0, "in place: the nodes to invite (default: the other members)",
 			.text = &p.invite},
 		{"staging", 0, "make the copy a separate cluster that accepts writes",.flag = &p.staging},
+		{"installation", 0, "plan the restore of a query cluster and its node groups",
+			.flag = &plans_installation},
+		{"cluster=SOURCE", 0, "one of these clusters: BACKUP,ARCHIVE, or a file with its list",
+			.take = take_repeated},
+		{"dropped-group=NAME", 0, "a group that was dropped after the query cluster's backup",
+			.take = take_repeated},
+		{"database=NAME", 0, "the database whose checkpoint is used, if several have groups",
+			.text = &installation.database},
+		{"checkpoints", 0, "list the last global checkpoints that the backup can reach",
+			.flag = &lists_checkpoints},
+		{"count=N", 0, "how many to list (default: 1000)",
+			.number = &list_count,.min = 1,.max = CLI_CHECKPOINTS_MAX / 2},
 		{"listen-address=H:P", 0, "mgrepl.listen_address (default: 127.0.0.1:5799, and in place "
 			"the node's)",.take = cli_setup_take_address},
 		{.include = cli_name_options},

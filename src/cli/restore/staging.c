@@ -10,6 +10,7 @@
 #include "cli/identity.h"
 #include "cli/invite.h"
 #include "cli/restore/recovery.h"
+#include "cli/restore/sharding.h"
 #include "core/address.h"
 #include "host/net/credentials.h"
 #include "sst/settings.h"
@@ -147,6 +148,8 @@ form_cluster(const cli_restore *p)
 		cli_say("The server is running on port %s, as a separate cluster that accepts writes. It "
 				"does not archive, and runs no pg_cron job. Its subscriptions and foreign "
 				"PostgreSQL servers are disconnected.", PQport(conn));
+	if (good)
+		cli_sharding_explain_restore(conn, p->backup, false);
 	PQfinish(conn);
 	return good;
 }

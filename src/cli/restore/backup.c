@@ -1,19 +1,24 @@
 /*
- * cli/backup.c - a base backup with its position recorded.
+ * cli/restore/backup.c - a base backup with its position recorded.
  *
  * pg_basebackup does the work.  Beside what it makes lies mgrepl_backup_label:
  * the position when it began, as the server tells it (everything up to there is
  * in the backup), and the one when it ended (nothing behind it is).  A server
  * that starts from the backup knows its exact position from its own WAL, and
  * joins with what it lacks from the members' logs as far as they reach back.
+ *
+ * A query node can neither reach the machines of its groups nor log in there with
+ * enough privileges, so the command only prints how to back them up.
  */
 #include "cli/command.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#define LABEL_FILE "mgrepl_backup_label"
+#include "cli/restore/sharding.h"
+
 #define NOTICE_POLLS 30
 #define NOTICE_POLL_US 100000
 
@@ -22,11 +27,13 @@ read_label(PGconn *conn, char *label, size_t cap)
 {
 	char		state[64] = "";
 
-	if (!cli_value(conn, "SELECT value FROM mgrepl.status WHERE name = 'node_state'", NULL, state, sizeof(state)))
+	if (!cli_value(conn, "SELECT value FROM mgrepl.status WHERE name = 'node_state'", NULL,
+				   state, sizeof(state)))
 		return false;
 	if (strcmp(state, "SYNCED") != 0 && strcmp(state, "DONOR") != 0)
 	{
-		cli_error("the node is %s: its data may be older than the cluster's, or inconsistent", state);
+		cli_error("the node is %s: its data may be older than the cluster's, or inconsistent",
+				  state);
 		cli_hint("Back up a node that is SYNCED. mgreplctl status lists the members.");
 		return false;
 	}
@@ -47,21 +54,32 @@ check_volumes(PGconn *conn)
 	return cli_no_problem(cli_query(conn, sql, 0, NULL));
 }
 
+/* Completes the label, and stores and prints it.  `parts` has the lines of sharding.h. */
 static bool
-write_label(PGconn *conn, const char *directory, char *label, size_t cap)
+write_label(PGconn *conn, const char *directory, char *label, size_t cap, const char *parts)
 {
 	char		path[CLI_PATH_MAX];
 	char		gtid[256];
+	char	   *text;
+	bool		good;
 
 	/* The server may have gone since; then the backup is none the worse. */
-	if (PQstatus(conn) == CONNECTION_OK && cli_value(conn, "SELECT mgrepl.gtid()", NULL, gtid, sizeof(gtid)))
+	if (PQstatus(conn) == CONNECTION_OK &&
+		cli_value(conn, "SELECT mgrepl.gtid()", NULL, gtid, sizeof(gtid)))
 		(void) cli_append(label, cap, "END GTID: %s\n", gtid);
-	if (snprintf(path, sizeof(path), "%s/" LABEL_FILE, directory) < (int) sizeof(path) &&
-		cli_write_file(path, label, strlen(label), 0600))
-		return true;
-	cli_error("could not write file \"%s\": %s", path, strerror(errno));
-	cli_hint("The backup itself is complete.");
-	return false;
+	if (asprintf(&text, "%s%s", label, parts) < 0)
+		mg_out_of_memory(0);
+	good = snprintf(path, sizeof(path), "%s/" CLI_LABEL_FILE, directory) < (int) sizeof(path) &&
+		cli_write_file(path, text, strlen(text), 0600);
+	if (good)
+		fputs(text, stdout);
+	else
+	{
+		cli_error("could not write file \"%s\": %s", path, strerror(errno));
+		cli_hint("The backup of this node is otherwise complete.");
+	}
+	free(text);
+	return good;
 }
 
 /* Waits briefly until the node has noticed the backup, so that a following doctor agrees. */
@@ -83,11 +101,15 @@ backup(PGconn *conn, const char *directory, const char *bindir, const char *cons
 {
 	char		label[CLI_TEXT_MAX] = "";
 	mg_program	program = {0};
+	cli_sharding sharding;
+	char	   *parts;
 	bool		existed;
+	bool		good;
 
 	if (!cli_directory_is_free(directory, &existed) || !read_label(conn, label, sizeof(label)) ||
 		!check_volumes(conn))
 		return CLI_REFUSED;
+	parts = cli_sharding_survey(conn);
 	cli_say("backup of %s:%s into \"%s\"", PQhost(conn), PQport(conn), directory);
 	mg_program_add(&program, "--checkpoint=fast");
 	cli_program_add(&program, more);
@@ -100,11 +122,15 @@ backup(PGconn *conn, const char *directory, const char *bindir, const char *cons
 			(void) cli_directory_clear(directory, existed);
 		else if (!cli_directory_is_free(directory, &there))
 			(void) cli_directory_clear(directory, existed);
+		free(parts);
 		return CLI_FAILED;
 	}
-	if (!write_label(conn, directory, label, sizeof(label)))
+	good = write_label(conn, directory, label, sizeof(label), parts) &&
+		cli_sharding_parse(parts, &sharding);
+	free(parts);
+	if (!good)
 		return CLI_FAILED;
-	fputs(label, stdout);
+	cli_sharding_explain_backup(&sharding, directory);
 	wait_for_chain(conn);
 	return CLI_DONE;
 }
@@ -135,6 +161,8 @@ run_backup(cli_target *target, const char *const *args)
 const cli_command cli_backup_command = {
 	"backup", "takes a base backup of a node and records its position (GTID)",
 	"--target=DIR [CONNECTION] [-- OPTIONS OF pg_basebackup]",
+	"The backup of a query node has no rows of sharded tables. The command warns of that, and "
+	"prints the command that backs up each node group.",
 	.options = CLI_OPTIONS(
 		{"target=DIR", 't', "backup directory: absent or empty; the position is printed and "
 			"recorded there in mgrepl_backup_label",.text = &directory},
