@@ -11,11 +11,11 @@ use warnings;
 use Carp;
 use Exporter qw(import);
 use MgCluster;
-use MgJoin qw(port sockets options must sql);
+use MgJoin qw(data port sockets options must sql);
 use PostgreSQL::Test::Utils;
 
 our @EXPORT_OK = qw(backup_of archive_of cluster_option create add_group back_up checkpoint
-  archive_all);
+  archive_all commands_in run_on);
 
 my $dir;
 my $n_checkpoints = 0;
@@ -95,6 +95,20 @@ sub archive_all
 
 	MgCluster::wait_for("file $file", sub { -e archive_of($name) . "/$file" });
 	return $file;
+}
+
+# Returns the backup and restore commands in an output of mgreplctl.
+sub commands_in { my ($text) = @_; return $text =~ /^  (\S*mgreplctl (?:backup|restore) .*)$/mg; }
+
+# Runs a printed command as on the machine of that node, and returns its output.
+sub run_on
+{
+	my ($name, $command) = @_;
+	local @ENV{qw(PGHOST PGPORT PGDATA)} = (sockets(), port($name), data($name));
+	my ($out, $err) = run_command([ 'sh', '-c', "$command; echo exit \$?" ]);
+
+	$out =~ /exit 0$/ or croak "$command: $out$err";
+	return "$out\n$err";
 }
 
 1;

@@ -19,6 +19,7 @@
 
 #include "cli/restore/sharding.h"
 
+#define MARK_TIMEOUT "10s"
 #define NOTICE_POLLS 30
 #define NOTICE_POLL_US 100000
 
@@ -96,6 +97,22 @@ wait_for_chain(PGconn *conn)
 			return;
 }
 
+/*
+ * A restore needs a global checkpoint after the backup, but an idle installation takes none.  A
+ * mark in a group counts as a write, and stops no commit.
+ */
+static void
+request_checkpoint(PGconn *conn)
+{
+	PGresult   *result;
+
+	PQclear(cli_exec(conn, "SET statement_timeout = '" MARK_TIMEOUT "'"));
+	result = cli_exec(conn, "SELECT mgrepl.mark('mgrepl_backup')");
+	if (PQresultStatus(result) != PGRES_TUPLES_OK)
+		cli_say("The backup can be restored with the other clusters only after the next write.");
+	PQclear(result);
+}
+
 static int
 backup(PGconn *conn, const char *directory, const char *bindir, const char *const *more)
 {
@@ -131,6 +148,8 @@ backup(PGconn *conn, const char *directory, const char *bindir, const char *cons
 	if (!good)
 		return CLI_FAILED;
 	cli_sharding_explain_backup(&sharding, directory);
+	if (sharding.has_shards && sharding.n_groups == 0)
+		request_checkpoint(conn);
 	wait_for_chain(conn);
 	return CLI_DONE;
 }

@@ -76,7 +76,7 @@ finish(cli_restore *p, bool *keeps)
 		cli_say("The server is running on port %s, outside the cluster. To read its tables, set "
 				"mgrepl.dirty_reads = on.", PQport(conn));
 	if (good && !p->staging)
-		cli_sharding_explain_restore(conn, p->backup, true);
+		cli_sharding_explain_restore(p, conn);
 	PQfinish(conn);
 	return good;
 }

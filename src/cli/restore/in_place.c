@@ -442,7 +442,7 @@ form_cluster(attempt *a)
 		print_remarks(a, conn);
 	good = good && print_join_commands(a, conn);
 	if (good)
-		cli_sharding_explain_restore(conn, a->plan->backup, false);
+		cli_sharding_explain_restore(a->plan, conn);
 	PQfinish(conn);
 	if (good)
 		return true;

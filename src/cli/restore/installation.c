@@ -345,8 +345,11 @@ report_loss(const plan *p)
 	for (const cli_group *g = sharding->groups; g < sharding->groups + sharding->n_groups; g++)
 		if (strcmp(g->number, p->leader->number) != 0 &&
 			(g == sharding->groups || strcmp(g->number, g[-1].number) != 0))
+		{
 			cli_error("warning: the checkpoint does not cover database \"%s\", whose last "
 					  "transactions across clusters can be incomplete", g->database);
+			cli_hint("Its groups must be attached with force => true.");
+		}
 }
 
 static void

@@ -279,9 +279,9 @@ has_group(const cli_sharding *sharding, const cli_group *group)
 }
 
 void
-cli_sharding_explain_restore(PGconn *conn, const char *backup, bool needs_bootstrap)
+cli_sharding_explain_restore(const cli_restore *p, PGconn *conn)
 {
-	cli_sharding recorded = recorded_in(backup);
+	cli_sharding recorded = recorded_in(p->backup);
 	cli_sharding found;
 	char	   *lines = cli_sharding_survey(conn);
 
@@ -292,13 +292,13 @@ cli_sharding_explain_restore(PGconn *conn, const char *backup, bool needs_bootst
 	cli_say("\nThis is %s of a sharded installation. Restore the other clusters to the same "
 			"global checkpoint or mark.",
 			found.n_groups > 0 ? "the query cluster" : "a node group");
-	if (needs_bootstrap)
+	if (!p->in_place && !p->staging)
 		cli_say("To use this copy in it, first run mgreplctl bootstrap --force --port=%s.",
 				PQport(conn));
 	if (found.n_groups == 0)
 	{
 		cli_say("If only this group was lost, the query cluster refuses it until you accept the "
-				"loss there.");
+				"loss there with mgrepl.attach_group().");
 		return;
 	}
 	for (const cli_group *g = found.groups; g < found.groups + found.n_groups; g++)
@@ -306,5 +306,9 @@ cli_sharding_explain_restore(PGconn *conn, const char *backup, bool needs_bootst
 			cli_error("warning: the backup does not list group \"%s\" of database \"%s\", which "
 					  "must be restored too", g->name, g->database);
 	cli_sharding_print_attach(&found);
-	cli_say("If only the query cluster was lost, add force => true to each call.");
+	if (p->in_place)
+		cli_say("If only the query cluster was lost, each call describes the loss, and how to "
+				"accept it.");
+	else
+		cli_say("Do not attach this copy to the groups of a live query cluster.");
 }

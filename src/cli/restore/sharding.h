@@ -12,7 +12,7 @@
 #ifndef MG_CLI_RESTORE_SHARDING_H
 #define MG_CLI_RESTORE_SHARDING_H
 
-#include "cli/cli.h"
+#include "cli/restore/plan.h"
 
 #define CLI_LABEL_FILE			"mgrepl_backup_label"
 #define CLI_CHECKPOINT_PREFIX	"mgrepl_gcp_"	/* then the database number, "_" and a number */
@@ -56,7 +56,7 @@ extern void cli_sharding_explain_backup(const cli_sharding *sharding, const char
 extern void cli_sharding_warn_of_restore(const char *backup, const char *mark);
 
 /* After it: prints the remaining steps for the recovered server, if it is part of one. */
-extern void cli_sharding_explain_restore(PGconn *conn, const char *backup, bool needs_bootstrap);
+extern void cli_sharding_explain_restore(const cli_restore *p, PGconn *conn);
 
 /* Prints the calls of mgrepl.attach_group(), and the last step of a restore. */
 extern void cli_sharding_print_attach(const cli_sharding *sharding);

@@ -149,7 +149,7 @@ form_cluster(const cli_restore *p)
 				"does not archive, and runs no pg_cron job. Its subscriptions and foreign "
 				"PostgreSQL servers are disconnected.", PQport(conn));
 	if (good)
-		cli_sharding_explain_restore(conn, p->backup, false);
+		cli_sharding_explain_restore(p, conn);
 	PQfinish(conn);
 	return good;
 }

@@ -5,8 +5,8 @@ use warnings;
 
 use File::Copy ();
 use MgInstallation qw(backup_of archive_of cluster_option create add_group back_up checkpoint
-  archive_all);
-use MgJoin qw(data port sockets ends must sql stop);
+  archive_all commands_in run_on);
+use MgJoin qw(ends must sql stop);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -18,19 +18,6 @@ my @all = qw(q a b);
 my %cluster = map { $_ => cluster_option($_) } @all;
 my @plan = (qw(restore --installation), @cluster{qw(a q b)});
 my $books = 'SELECT sum(balance), sum(abs(balance - 1000)), (SELECT count(*) FROM entry) FROM account';
-
-sub commands_in { my ($text) = @_; return $text =~ /^  (\S*mgreplctl (?:backup|restore) .*)$/mg; }
-
-# Runs a printed command as on the machine of that node, and returns its output.
-sub run_on
-{
-	my ($name, $command) = @_;
-	local @ENV{qw(PGHOST PGPORT PGDATA)} = (sockets(), port($name), data($name));
-	my ($out, $err) = run_command([ 'sh', '-c', "$command; echo exit \$?" ]);
-
-	$out =~ /exit 0$/ or BAIL_OUT("$command: $out$err");
-	return "$out\n$err";
-}
 
 # Each transfer writes in all three clusters.
 sub transfer

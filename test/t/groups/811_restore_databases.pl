@@ -9,6 +9,8 @@ use MgJoin qw(port sockets options ends must sql stop);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/the mark does not cover/);
+
 local $ENV{PG_CLUSTER_CONF_ROOT} = '/nonexistent';
 delete local @ENV{qw(PGUSER PGDATABASE PGDATA)};
 
@@ -69,6 +71,7 @@ like($said, qr/^0 .*has only the query cluster of a sharded installation.*restor
 	'a restore of the query cluster alone succeeds with a warning');
 like($said, qr/does not list group "c"/, '... names a group that was added after the backup');
 like($said, qr/bootstrap --force.*attach_group\('c'\)/s, '... and prints the remaining steps');
+unlike($said, qr/force => true/, '... but does not invite a copy to take over the live groups');
 like(restore_copy('a'), qr/^0 .*has only one node group.*until you accept the loss/s,
 	'so does that of a group');
 
