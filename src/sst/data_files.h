@@ -36,6 +36,13 @@ extern const char *mg_data_kept_name(char to[MG_KEPT_NAME_BYTES]);
 #define MG_TIMELINE_FILE	"global/pgsql_tmp.mgrepl_timeline"
 #define MG_TIMELINE_CUT		" cut"
 
+/*
+ * The timeline history file that the last mgreplctl restore ended with.  It names the mark, which
+ * a new timeline or WAL identity removes from the server's own history.  State transfers copy this
+ * directory, and pg_checksums ignores it.
+ */
+#define MG_RESTORE_HISTORY_FILE	"pg_logical/mgrepl.restore_history"
+
 /* The number of a new timeline, at a `random` distance from `used`.  At least one is skipped. */
 extern uint32_t mg_timeline_after(uint32_t used, uint32_t random);
 

@@ -66,7 +66,7 @@ finish(cli_restore *p, bool *keeps)
 	PGconn	   *conn = cli_recovery_connect(p);
 	bool		good;
 
-	*keeps = conn == NULL || !cli_recovery_report(p, conn);
+	*keeps = conn == NULL || !cli_recovery_report(p, conn) || !cli_recovery_keep_history(p, conn);
 	if (*keeps)
 		cli_hint("The recovered server keeps running outside the cluster. It was not checked for "
 				 "missing commits%s.", p->staging ? ", and is no staging copy yet" : "");

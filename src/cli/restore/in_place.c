@@ -346,7 +346,7 @@ recover(attempt *a)
 	}
 	conn = cli_recovery_connect(a->plan);
 	good = conn != NULL && cli_recovery_report(a->plan, conn) &&
-		cli_gaps_check_reached(a->plan, conn);
+		cli_gaps_check_reached(a->plan, conn) && cli_recovery_keep_history(a->plan, conn);
 	PQfinish(conn);
 	return good && cli_server_stop(a->server) && !cli_interrupted;
 }

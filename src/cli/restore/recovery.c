@@ -12,6 +12,7 @@
 #include "cli/restore/files.h"
 #include "cli/restore/gaps.h"
 #include "host/os/clock.h"
+#include "sst/data_files.h"
 
 #define POLL_MS		50
 #define GTID_BYTES	128
@@ -237,6 +238,22 @@ cli_recovery_report(const cli_restore *p, PGconn *conn)
 		cli_say("No commit was recovered after the backup.");
 	(void) fflush(stdout);
 	return true;
+}
+
+bool
+cli_recovery_keep_history(const cli_restore *p, PGconn *conn)
+{
+	const char *sql = "SELECT format('pg_wal/%s.history',"
+		" left(pg_walfile_name(pg_current_wal_lsn()), 8))";
+	char		name[64];
+	char		path[CLI_PATH_MAX];
+	char	   *text = cli_value(conn, sql, NULL, name, sizeof(name)) ?
+		cli_read_file(cli_server_path(&p->node.server, name, path)) : NULL;
+	bool		good = text != NULL &&
+		cli_files_write(&p->node.server, MG_RESTORE_HISTORY_FILE, text);
+
+	free(text);
+	return good;
 }
 
 bool

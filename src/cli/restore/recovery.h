@@ -31,6 +31,9 @@ extern void cli_recovery_explain(const cli_restore *p);
 /* Prints the position that the server has reached.  Fails if the server reports none. */
 extern bool cli_recovery_report(const cli_restore *p, PGconn *conn);
 
+/* Writes MG_RESTORE_HISTORY_FILE, by which mgrepl.attach_group() compares restored clusters. */
+extern bool cli_recovery_keep_history(const cli_restore *p, PGconn *conn);
+
 /* A session on the recovered server, whose commits do not wait for a standby. */
 extern PGconn *cli_recovery_connect(const cli_restore *p);
 

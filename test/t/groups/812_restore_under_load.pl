@@ -5,7 +5,7 @@ use warnings;
 
 use IPC::Run ();
 use MgInstallation qw(cluster_option create add_group back_up archive_all commands_in run_on);
-use MgJoin qw(port sockets must sql stop);
+use MgJoin qw(port sockets options invite must sql stop);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -62,7 +62,10 @@ my $steps = must(@plan, '--mark=' . proposal());
 like($steps, qr/"a" of database "postgres": [1-9]/, 'the restore drops commits');
 my @commands = commands_in($steps);
 run_on($all[$_], $commands[$_]) for 0 .. $#all;
-sql('q', $steps =~ /^  (SELECT .*)$/mg);
+
+# The members that join after a restore also know its checkpoint.
+must('join', invite('q', 'q2'), options('q2'), qw(-- --no-sync));
+sql('q2', $steps =~ /^  (SELECT .*)$/mg);
 MgCluster::wait_for('the resolver', sub { sql('q', 'SELECT count(*) FROM mgrepl.in_doubt') == 0 });
 is(sql('q', 'SELECT sum(balance), sum(transfers) - 20 * (SELECT count(*) FROM entry) FROM account'),
 	'40000|0', 'each transfer is in all clusters or in none');
