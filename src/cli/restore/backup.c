@@ -135,9 +135,7 @@ backup(PGconn *conn, const char *directory, const char *bindir, const char *cons
 		bool		there;
 
 		/* pg_basebackup clears up behind itself, unless it was killed. */
-		if (cli_interrupted)
-			(void) cli_directory_clear(directory, existed);
-		else if (!cli_directory_is_free(directory, &there))
+		if (cli_interrupted || !cli_directory_is_free(directory, &there))
 			(void) cli_directory_clear(directory, existed);
 		free(parts);
 		return CLI_FAILED;

@@ -140,7 +140,7 @@ after_key(char *line, const char *key)
 bool
 cli_sharding_parse(const char *label, cli_sharding *sharding)
 {
-	char	   *rest = strcpy(mg_alloc(strlen(label) + 1), label);
+	char	   *rest = memcpy(mg_alloc(strlen(label) + 1), label, strlen(label));
 
 	*sharding = (cli_sharding) {0};
 	for (char *line; (line = strsep(&rest, "\n")) != NULL;)
