@@ -70,6 +70,10 @@ sub after_success
 	return like((try_sql('b', $rows))[1], qr/closed/, 'the other node is closed');
 }
 
+# Only the first restore finds the node on the backup's timeline, and makes it archive its WAL.  No
+# later run has those steps, so the cases come from the second.
+subtest('the first restore', \&after_success, must((prepare())[ 1 .. $#restore ]));
+
 MgSteps::check(prepare => \&prepare, after_failure => \&after_failure, after_success => \&after_success,
 	sample => 1);
 
