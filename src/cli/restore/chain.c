@@ -290,6 +290,10 @@ cli_chain_read(cli_chain *chain)
 		return false;
 	}
 	chain->next = cli_gaps_neighbor(chain->next, -1, chain->range.file_size);
+
+	/* Files that were rescued from pg_wal can end with several recycled ones. */
+	if (scan.last_is_unused)
+		chain->range.last = chain->next;
 	return true;
 }
 

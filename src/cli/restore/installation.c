@@ -390,9 +390,8 @@ cli_installation_plan(const cli_installation *options)
 	if (options->mark == NULL)
 	{
 		cli_error("the restore needs your consent");
-		cli_hint("To accept this loss and get the commands, repeat this command with --mark=%s%s.",
-				 p.clusters->target->name,
-				 options->until_us != INT64_MAX ? " instead of --time" : "");
+		cli_hint("To accept this loss and get the commands, repeat this command with --mark=%s.",
+				 p.clusters->target->name);
 		return CLI_REFUSED;
 	}
 	print_commands(&p);

@@ -82,8 +82,6 @@ check_search_options(void)
 		cli_error("--installation needs --cluster for the query cluster and for each group");
 	else if (lists_checkpoints && (p.backup == NULL || p.archive == NULL || p.mark != NULL))
 		cli_error("--checkpoints needs --backup=DIR and --archive=DIR, and takes no mark");
-	else if (p.mark != NULL && p.time != NULL)
-		cli_error("--mark cannot be used with --time");
 	else if (p.time != NULL && !cli_time_parse(p.time, &installation.until_us))
 		cli_error("--time: \"%s\" is not a time with a zone, such as 2027-03-01 14:30:00+00",
 				  p.time);
@@ -151,7 +149,7 @@ const cli_command cli_restore_command = {
 	"           {--archive=DIR | --restore-command=COMMAND} [--mark=NAME | --time=TIME]\n"
 	"           [OPTIONS]\n"
 	"--in-place [--backup=DIR --archive=DIR] [--mark=NAME | --time=TIME] [OPTIONS]\n"
-	"--installation --cluster={BACKUP,ARCHIVE | LIST}... [--mark=NAME | --time=TIME]\n"
+	"--installation --cluster={BACKUP,ARCHIVE | LIST}... [--time=TIME] [--mark=NAME]\n"
 	"--checkpoints --backup=DIR --archive=DIR [--time=TIME] [--count=N]",
 	"The first form recovers a copy of the backup, and prints its position. The new server runs on "
 	"port 5499. It neither writes to the archive nor contacts the cluster. The second form closes "

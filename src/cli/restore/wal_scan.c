@@ -67,6 +67,7 @@ typedef enum outcome
 	GOES_ON = 0,
 	ENDED,
 	DAMAGED,
+	UNUSED,						/* the file does not begin with the page of its position */
 	FAILED						/* reported */
 } outcome;
 
@@ -136,6 +137,25 @@ continue_record(const cli_wal_scan *scan, record *r, const uint8_t *page, uint32
 	return r->remaining == 0 ? finish_record(scan, r) : GOES_ON;
 }
 
+/*
+ * Skips the part of a record that began in an earlier file.  If that record is a switch, this file
+ * has nothing else.  A switch is only a header, so its last 8 bytes identify it.
+ */
+static outcome
+skip_record(uint32_t remaining, const uint8_t *page, uint32_t page_bytes, uint32_t *at)
+{
+	record_header header;
+	uint32_t	next_bytes;
+
+	*at += remaining < page_bytes ? (remaining + 7) & ~7u : page_bytes;
+	if (remaining != 8 && remaining != 16)
+		return GOES_ON;
+	memcpy(&header, page + *at - sizeof(header), sizeof(header));
+	memcpy(&next_bytes, page + *at, sizeof(next_bytes));
+	return next_bytes == 0 && header.manager == RM_XLOG && (header.info & 0xF0) == XLOG_SWITCH ?
+		ENDED : GOES_ON;
+}
+
 /* Reads the records of a page from offset `at`.  With `only_rest`, it begins no new one. */
 static outcome
 scan_page(const cli_wal_scan *scan, record *r, const uint8_t *page, uint32_t page_bytes,
@@ -151,7 +171,7 @@ scan_page(const cli_wal_scan *scan, record *r, const uint8_t *page, uint32_t pag
 		result = (header.info & CONTINUES_RECORD) && header.remaining == r->remaining ?
 			continue_record(scan, r, page, page_bytes, &at) : DAMAGED;
 	else if (header.info & CONTINUES_RECORD)
-		at += header.remaining < page_bytes ? (header.remaining + 7) & ~7u : page_bytes;
+		result = skip_record(header.remaining, page, page_bytes, &at);
 
 	if (only_rest)
 		return result == GOES_ON && r->remaining == 0 ? ENDED : result;
@@ -177,7 +197,7 @@ scan_pages(const cli_wal_scan *scan, record *r, FILE *file, cli_wal_name name, b
 	if (fread(&first, sizeof(first), 1, file) != 1 || first.position != position ||
 		first.page_bytes < 1024 || first.page_bytes > PAGE_BYTES_MAX || first.page_bytes % 8 != 0 ||
 		fseek(file, 0, SEEK_SET) != 0)
-		return DAMAGED;
+		return UNUSED;
 	if (first.identifier != scan->identifier)
 	{
 		cli_error("archive \"%s\" does not belong to the node of backup \"%s\"",
@@ -229,11 +249,12 @@ cli_wal_scan_file(cli_wal_scan *scan, cli_wal_name name)
 		name = cli_gaps_neighbor(name, 1, range->file_size);
 		result = scan_file(scan, &r, name, true);
 	}
-	if (result != DAMAGED)
+	if (result != DAMAGED && result != UNUSED)
 		return result != FAILED;
 	if (strcmp(name.text, range->last.text) == 0)
 	{
 		scan->ends_early = true;
+		scan->last_is_unused = result == UNUSED;
 		return true;
 	}
 	cli_error("WAL file %s of archive \"%s\" is damaged", name.text, range->archive);

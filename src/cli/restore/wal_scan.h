@@ -32,6 +32,7 @@ typedef struct cli_wal_scan
 	void		(*visit) (void *arg, const cli_wal_record *record);
 	void	   *arg;
 	bool		ends_early;		/* set if the last file of the range is damaged */
+	bool		last_is_unused; /* also set if it has no WAL at all, like a recycled file */
 } cli_wal_scan;
 
 /*

@@ -50,6 +50,18 @@ sub with_damage
 	return File::Copy::copy("$dir/saved", $path) || BAIL_OUT("$path: $!");
 }
 
+# Switches the WAL file 16 bytes before its end, so that the record continues in the next one.
+sub split_switch
+{
+	my ($name) = @_;
+	return sql($name, q{DO $$ DECLARE room int; BEGIN LOOP
+		room := 1048576 - (pg_current_wal_insert_lsn() - '0/0') % 1048576;
+		EXIT WHEN room = 16;
+		PERFORM pg_logical_emit_message(false, 'f',
+			repeat('x', CASE WHEN room > 280 THEN (room - 280) / 2 ELSE room - 68 END));
+		END LOOP; PERFORM pg_switch_wal(); END $$});
+}
+
 sub list
 {
 	my ($name, @options) = @_;
@@ -92,6 +104,7 @@ my $expected = sql('q', $books);
 transfer(4);
 my %last = (a => archive_all('a'));
 my $later = checkpoint();
+split_switch('b');
 sql('b', $filler);
 my $late_file = sql('b', 'SELECT pg_walfile_name(pg_current_wal_lsn() - 1100000)');
 transfer(5);
@@ -113,6 +126,7 @@ like("$result->{exit} $result->{err}", qr/^5 .*needs your consent.*--mark=$commo
 	'without consent, it refuses');
 is(scalar(() = commands_in($result->{out})), 0, '... and prints no command');
 ends([ @plan, "--time=$time" ], 5, qr/all clusters have is $older,/, '--time limits the proposal');
+ends([ @plan, "--time=$time", "--mark=$older" ], 0, qr/--in-place .*--mark=$older/, '... can stay');
 ends([ @plan, '--time=2027-03-01 14:30:00' ], 2, qr/not a time with a zone/, '... and needs a zone');
 ends([ @plan, "--mark=$_" ], 5, qr/not all clusters .* can be recovered to checkpoint "$_"/,
 	"checkpoint $_ cannot be accepted") for $too_early, $later;
@@ -138,6 +152,12 @@ with_damage(archive_of('b') . "/$late_file",
 rename archive_of('b') . "/$early_file", "$dir/away" or BAIL_OUT("$early_file: $!");
 ends(\@plan, 5, qr/no global checkpoint in common/, 'checkpoints after a gap are not proposed');
 rename "$dir/away", archive_of('b') . "/$early_file" or BAIL_OUT("$early_file: $!");
+
+my @recycled = map { archive_of('a') . '/' . substr($last{a}, 0, 16)
+	  . sprintf('%08X', hex(substr $last{a}, 16) + $_) } 1 .. 3;
+File::Copy::copy(archive_of('a') . "/$last{a}", $_) or BAIL_OUT("$_: $!") for @recycled;
+ends(\@plan, 5, qr/have is $common,/, 'recycled files at the end of an archive are skipped');
+unlink @recycled;
 
 # ---- archives on separate machines ----
 ends([ @form, map { list($_, '--count=1') } @all ], 5, qr/in common.*omits older checkpoints/s,
