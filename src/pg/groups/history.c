@@ -20,6 +20,7 @@
 #include "pg/node/shmem.h"
 #include "pg/util/clock.h"
 #include "pg/writeset/ready.h"
+#include "sst/data_files.h"
 
 #define PUBLISHED_MAX	256
 
@@ -109,19 +110,14 @@ mgrepl_history_check(const ForeignServer *group)
 			 errhint("Restore the group too, then call mgrepl.attach_group() on a member.")));
 }
 
-/* Returns the last entry of the current timeline's history file, or NULL if there is none. */
+/* Returns the last entry of a timeline history file, or NULL if there is none. */
 static char *
-last_timeline_switch(void)
+last_entry_of(const char *path)
 {
-	char		path[MAXPGPATH];
 	char	   *last = NULL;
 	char	   *line;
-	FILE	   *file;
+	FILE	   *file = AllocateFile(path, "r");
 
-	if (RecoveryInProgress())
-		return NULL;
-	TLHistoryFilePath(path, GetWALInsertionTimeLine());
-	file = AllocateFile(path, "r");
 	if (file == NULL && errno == ENOENT)
 		return NULL;
 	if (file == NULL)
@@ -133,6 +129,25 @@ last_timeline_switch(void)
 			last = line;
 	(void) FreeFile(file);
 	return last;
+}
+
+/*
+ * Returns the history entry of the last archive recovery, or NULL.  A restore in place and a state
+ * transfer replace that entry by one of their own, so mgreplctl restore keeps a copy.
+ */
+static char *
+last_timeline_switch(void)
+{
+	char		path[MAXPGPATH];
+	char	   *entry;
+
+	if (RecoveryInProgress())
+		return NULL;
+	TLHistoryFilePath(path, GetWALInsertionTimeLine());
+	entry = last_entry_of(path);
+	if (entry != NULL && strstr(entry, "\tanother WAL identity") != NULL)
+		return last_entry_of(MG_RESTORE_HISTORY_FILE);
+	return entry;
 }
 
 /* recovery_end(OUT lsn text, OUT mark text).  An entry has a timeline, an LSN and a reason. */
