@@ -36,6 +36,7 @@
 #   make check-differential MINUTES=30   concurrent workloads, as on one server; or SEEDS=20 FIRST=1 LENGTHS="1 100"
 #   make check-operations SEEDS=30 FIRST=1   commands and mishaps at random lose no row; ONLY=each raises every condition
 #   make check-bystanders            long statements delay only whom they delay on one server; ONLY=attach/partitioned
+#   make check-operations check-bystanders LAYOUT=sharded   the same with node groups
 #   make deb                         Debian packages, in build/deb
 #   make test-packages               they install on a clean Debian, and the README's steps work there
 #   make test-systemd test-rpm test-pgxn test-helm test-image test-kubernetes   the other packages; see test/packaging/README.md
@@ -181,15 +182,20 @@ check-differential:
 
 .PHONY: check-operations
 
+# LAYOUT=sharded selects the variants of these two tests that have node groups.
+is_sharded = $(filter sharded sharded/%,$(LAYOUT) $(ONLY))
+
 check-operations: SEEDS = 30
 check-operations:
-	@SEEDS=$(SEEDS) FIRST=$(FIRST) ONLY="$(ONLY)" TESTS=531 MG_FILE_SECONDS=$$((3600 + 120 * $(SEEDS))) bash test/run
+	@SEEDS=$(SEEDS) FIRST=$(FIRST) ONLY="$(ONLY)" TESTS=$(if $(is_sharded),835,531) \
+		MG_FILE_SECONDS=$$((3600 + 120 * $(SEEDS))) bash test/run
 
 .PHONY: check-bystanders
 
 # PART divides the cases here, not the files.
 check-bystanders:
-	@CASES=$(or $(CASES),all) CASES_PART=$(PART) PART= ONLY="$(ONLY)" TESTS=560 MG_FILE_SECONDS=14400 bash test/run
+	@CASES=$(or $(CASES),all) CASES_PART=$(PART) PART= ONLY="$(ONLY)" TESTS=$(if $(is_sharded),836,560) \
+		MG_FILE_SECONDS=14400 bash test/run
 
 deb:
 	@bash packaging/build-deb

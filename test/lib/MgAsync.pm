@@ -36,6 +36,7 @@ sub DESTROY
 sub node    { my ($self) = @_; return $self->{node}; }
 sub pid     { my ($self) = @_; return $self->{pid}; }
 sub is_busy { my ($self) = @_; return $self->{is_busy}; }
+sub is_lost { my ($self) = @_; return PQsocket($self->{connection}) < 0; }
 
 # The statement that was sent last, and its SQLSTATE and message if it has failed.
 sub statement { my ($self) = @_; return $self->{statement}; }

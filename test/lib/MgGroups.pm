@@ -32,6 +32,12 @@ MgLogs::expect(qr/could not list sessions on node/, qr/may not be visible yet in
 our $role     = 'shards';
 our $password = 'secret-of-the-groups';
 
+# Prepares a group for add_group().
+our $setup = "CREATE ROLE $role LOGIN PASSWORD '$password';
+	GRANT CREATE ON DATABASE postgres TO $role;
+	GRANT EXECUTE ON FUNCTION mgrepl.mark(text) TO $role;
+	GRANT CREATE ON SCHEMA public TO $role;";
+
 my $base_conf = "max_prepared_transactions = 60\nshared_buffers = 16MB\n";
 
 sub new
@@ -68,10 +74,7 @@ sub start_group
 
 	return $self->{groups}{$name} = $self->_cluster("listen_addresses = '$listen'", %p,
 		hba   => "host all $role all scram-sha-256\n",
-		setup => "CREATE ROLE $role LOGIN PASSWORD '$password';
-			GRANT CREATE ON DATABASE postgres TO $role;
-			GRANT EXECUTE ON FUNCTION mgrepl.mark(text) TO $role;
-			GRANT CREATE ON SCHEMA public TO $role;" . ($p{setup} // ''));
+		setup => $setup . ($p{setup} // ''));
 }
 
 # The connection string for these members of a group, by default all.

@@ -7,6 +7,7 @@
 #   log_volumes    each node has mgrepl.gcache_dir on a volume of its own
 #   small_disks    each data directory is on a volume that a mishap can fill
 #   remote_logins  mgreplctl can log in to other nodes, which init alone does not allow
+#   settings       further ones for each node
 #
 # Volumes are mounts, so those layouts need MgNetns.
 
@@ -19,6 +20,7 @@ use parent qw(MgServers);
 
 use Carp;
 use File::Basename qw(dirname);
+use File::Path qw(remove_tree);
 use MgArbitrator;
 use MgHttp;
 use MgLoad;
@@ -71,6 +73,8 @@ sub leader
 	return MgCluster::wait_for("node $i to know its leader",
 		sub { ($self->status($i, 'leader') =~ /^n(\d)$/)[0] });
 }
+
+sub http_port { my ($self, $i) = @_; return MgHttp::port($self->node($i)->name); }
 
 sub has_cron
 {
@@ -159,8 +163,9 @@ sub place
 
 	return ('--pgdata=' . $node->data_dir, '--server-port=' . $node->port,
 		'--log=' . $node->logfile, '--listen-address=' . $self->address($i),
-		map { "--set=$_" } @settings, 'unix_socket_directories=' . $node->host,
-		'log_line_prefix=%m [%p] %e %q%a ', 'mgrepl.http_port=' . MgHttp::port($i),
+		map { "--set=$_" } @settings, @{ $self->{settings} // [] },
+		'unix_socket_directories=' . $node->host,
+		'log_line_prefix=%m [%p] %e %q%a ', 'mgrepl.http_port=' . $self->http_port($i),
 		$self->{log_volumes} ? 'mgrepl.gcache_dir=' . $self->_log_mount_point($i) . '/log' : ());
 }
 
@@ -172,6 +177,24 @@ sub join_by_token
 	return $self->must($i, 'join', $token, $self->place($i),
 		(map { "--tablespace-mapping=$_=$volume" } map { $self->volume($_) } $self->others($i)),
 		qw(-- --no-sync));
+}
+
+# Stops node $i for good, and adds a node of the same name with other ports and directories.
+sub replace_machine
+{
+	my ($self, $i) = @_;
+	my ($member) = $self->others($i);
+
+	$self->halt($i);
+	remove_tree($self->dir($i));
+	{
+		local $self->{name} = "$self->{name}${i}_" . ++$self->{replacements} . '_';
+		$self->add_place;
+	}
+	$self->{$_}[ $i - 1 ] = pop @{ $self->{$_} } for qw(nodes addresses log_offsets);
+	$self->wait_size($self->voters - 1, $member);
+	$self->join_by_token($i, $self->must($member, 'invite', "n$i") =~ /(mgrepl\d:\S+)/);
+	return;
 }
 
 # Follows the manual's set-up.
@@ -196,17 +219,18 @@ sub _add_arbitrator
 }
 
 # The tables of the load are in a tablespace.  $setup is called before the other nodes join.
+# $layout is a name, or a hash of properties.
 sub new
 {
 	my ($class, $setup, $layout) = @_;
 	my $self = $class->empty(main => 'postgres', name => 'c' . @clusters . 'n');
 	my $volume = _new_volume();
 
-	%$self = (%$self, %{ $all{ $layout // 'three' } }, commands => []);
+	%$self = (%$self, %{ ref $layout ? $layout : $all{ $layout // 'three' } }, commands => []);
 	push @clusters, $self;
 	$self->_add_machine for $self->members;
 	my @tokens = $self->must(1, 'init', $self->place(1), '--node-name=n1',
-		'--invite=' . join(',', map { "n$_" } $self->others(1)),
+		$self->others(1) ? '--invite=' . join(',', map { "n$_" } $self->others(1)) : (),
 		(map { "--set=$_" } has_cron() ? @cron_settings : ()),
 		qw(-- --no-sync), $self->{remote_logins} ? '--auth=trust' : '--auth-local=trust')
 	  =~ /join (\S+)/g;

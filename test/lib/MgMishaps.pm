@@ -30,7 +30,6 @@ use List::Util qw(first);
 use MgCrc qw(crc32c);
 use MgDamage;
 use MgDisasters;
-use MgHttp;
 use MgLibpq;
 use MgLogs;
 use MgMemory;
@@ -571,7 +570,7 @@ sub _further_server
 		port => $op->node($k)->port,
 		unix_socket_directories => $op->node($k)->host,
 		'mgrepl.listen_address' => $op->address($k),
-		'mgrepl.http_port' => MgHttp::port($k), %options };
+		'mgrepl.http_port' => $op->http_port($k), %options };
 	$op->boot($k);
 	return sub { $op->crash($k); remove_tree($op->dir($k)) };
 }

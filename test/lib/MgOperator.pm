@@ -14,7 +14,6 @@ use File::Path qw(remove_tree);
 use HTTP::Tiny;
 use JSON::PP qw(decode_json);
 use List::Util qw(any uniq);
-use MgHttp;
 use Test::More;
 use Text::ParseWords qw(shellwords);
 use Time::HiRes qw(time);
@@ -51,10 +50,12 @@ sub _get
 
 	return {} if $self->is_paused($i);
 	return HTTP::Tiny->new(timeout => 2, proxy => undef, http_proxy => undef)
-	  ->get('http://127.0.0.1:' . MgHttp::port($i) . $path);
+	  ->get('http://127.0.0.1:' . $self->http_port($i) . $path);
 }
 
 sub is_healthy { my ($self, $i) = @_; return $self->_get($i, '/health')->{success}; }
+
+sub metrics { my ($self, $i) = @_; return $self->_get($i, '/metrics')->{content} // ''; }
 
 # The data of the status page of node $i, or undef
 sub page
@@ -161,7 +162,7 @@ sub _ask_arbitrator
 }
 
 # Returns the steps of the first node that prints any.  After one node, only those with a condition
-# of their own are asked.  The next call begins at another node.
+# of their own are asked.  The next call begins at another node.  {on_report} sees each report.
 sub _ask_doctor
 {
 	my ($self) = @_;
@@ -175,6 +176,7 @@ sub _ask_doctor
 		next if !defined $conditions || $has_asked++ && !$conditions;
 		my $report = $self->doctor($i);
 		$self->_ask_arbitrator if $self->{judge} && $report =~ /mgrepl-arbitrator --status/;
+		$self->{on_report}->($i, $report) if $self->{on_report};
 		my @steps = $self->_steps_in($report);
 		return @steps if @steps;
 	}
