@@ -38,6 +38,8 @@ my %at_query = (places => 'query');
 # alone    it reaches the gate by itself, and has no transaction block
 # beside   a statement that starts when the long one is held, and has to wait for it
 # is_own   a plain server has nothing like it, so it may delay nobody
+# is_ddl   it changes the groups' definitions
+# is_move  the case has a move or a conversion
 my %defaults = (shapes => 'sharded', places => 'group query');
 my %kinds    = (
 	'insert'     => { %both, sql => 'INSERT INTO @ SELECT generate_series(1001, 1050), 0, 1' },
@@ -62,7 +64,7 @@ my %kinds    = (
 	'move'               => { places => 'group', alone => 1, is_own => 1, is_move => 1, sql => $move },
 	'move-beside-report' => { %at_query, alone => 1, is_move => 1, sql => $report, beside => $move },
 	'move-beside-update' => { %at_query, is_move => 1, sql => 'UPDATE @ SET v = 1 WHERE id <= 50', beside => $move },
-	'conversion'         => { shapes => 'ordinary', places => 'group', alone => 1, is_own => 1,
+	'conversion'         => { shapes => 'ordinary', places => 'group', alone => 1, is_own => 1, is_move => 1,
 		sql => q{SELECT mgrepl.shard_table('@', 'id', shards => 4)} });
 
 # KEYS has one key of each shard, and differs between the query nodes.  A statement with KEY runs for
@@ -91,8 +93,10 @@ my %bystanders = (
 my @exceptions = (
 	{   reason    => 'transactions with DDL for the groups run one at a time',
 		bystander => qr/^sharded DDL/, applies => sub { $_[0]{is_ddl} } },
-	{   reason    => 'a move copies the definitions only at its start',
+	{   reason    => 'a move or conversion copies the definitions only at its start',
 		bystander => qr/^sharded DDL/, applies => sub { $_[0]{is_move} }, sqlstate => '55006' },
+	{   reason    => 'the foreign tables are created again, and such DDL excludes all other DDL',
+		bystander => qr/^ordinary DDL/, applies => sub { $_[0]{name} =~ m{^column-type/sharded} } },
 	{   reason    => 'all copies of a reference table get their index in one transaction',
 		bystander => qr/write of the table/, applies => sub { $_[0]{name} =~ m{^index-concurrently/reference} } });
 
@@ -230,12 +234,12 @@ sub delayed_by_one_server
 	my $long = block($plain, $case, $plain);
 	for my $name (sort keys %related)
 	{
-		my $s = start($plain, 1, 'probe', $case, 'ROLLBACK', 'SET lock_timeout = 1', @{ $related{$name} });
+		my $s = start($plain, 1, 'probe', $case, 'SET lock_timeout = 1', @{ $related{$name} });
 
 		MgAsync::finish($answer_s, $s);
 		($s->error // '') =~ /^55P03/ ? push @delayed, $name : expect_answers($plain, 0, $s);
+		delete $sessions{"$plain->{name} 1 probe"};    # its transaction may have failed
 	}
-	expect_answers($plain, $answer_s, start($plain, 1, 'probe', $case, 'ROLLBACK'));
 	open_gates();
 	expect_answers($plain, MgCluster::limit_s(), $long);
 	return @delayed;
