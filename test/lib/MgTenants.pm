@@ -132,11 +132,11 @@ sub _monitoring_agrees
 
 sub _doctor_reports
 {
-	my ($site, $i, $group) = @_;
+	my ($site, $i, @groups) = @_;
 	my $command = $site->query->finish($site->query->launch($i, qw(mgreplctl doctor)));
 
 	$last_answer = $command->{output};
-	return !$command->{ok} && $command->{output} =~ /group "?$group\b/;
+	return !$command->{ok} && all { $command->{output} =~ /group "?$_\b/ } @groups;
 }
 
 # Members that are unharmed are usable, and those that are stopped or frozen are not.
@@ -168,23 +168,17 @@ sub check
 {
 	my ($site, $title, $pool, $harm) = @_;
 	my @nodes = _unharmed($site, 'q', $harm) or return;
+	my @down = grep { !_must_serve($site, $_, $harm) } @MgSharded::groups;
 
 	for my $group (@MgSharded::groups)
 	{
-		if (_must_serve($site, $group, $harm))
-		{
-			_holds("$title: group $group serves new sessions",
-				sub { _new_sessions_are_served($site, $_[0], $group) }, @nodes);
-		}
-		else
-		{
-			_holds("$title: doctor reports group $group",
-				sub { _doctor_reports($site, $_[0], $group) }, $nodes[0]);
-		}
+		_holds("$title: group $group serves new sessions",
+			sub { _new_sessions_are_served($site, $_[0], $group) }, @nodes) if _must_serve($site, $group, $harm);
 		_holds("$title: the monitoring of group $group agrees with a new client",
 			sub { _monitoring_agrees($site, $_[0], $group) }, @nodes);
 		check_members($site, $title, $group, $harm);
 	}
+	_holds("$title: doctor reports group @down", sub { _doctor_reports($site, $_[0], @down) }, $nodes[0]) if @down;
 	_holds("$title: a pooled session answers all tenants in time",
 		sub { _pool_is_served($site, $pool, $_[0], $harm) }, @nodes);
 	return;
