@@ -16,7 +16,7 @@ use strict;
 use warnings;
 
 use Carp;
-use List::Util qw(head shuffle uniq);
+use List::Util qw(any head shuffle uniq);
 use MgCluster;
 use MgLedger;
 use MgMishaps;
@@ -57,16 +57,17 @@ sub _cut_power
 	return map { $site->cluster($_->[0])->keep_down($_->[1]) } @nodes;
 }
 
+# All nodes of the cluster ask at once, and take turns.
 sub _restart_all
 {
 	my ($site, $node) = @_;
-	my ($op, $i) = ($site->cluster($node->[0]), $node->[1]);
-	my $command = $op->launch($i, qw(mgreplctl restart --all --drain-timeout=1));
+	my $op = $site->cluster($node->[0]);
+	my @commands = map { $op->launch($_, qw(mgreplctl restart --drain-timeout=1)) } $op->members;
 
 	MgCluster::wait_for('the first restart', sub {
-		return $op->is_finished($command) || grep { !$op->is_healthy($_) } $op->members;
+		return (any { $op->is_finished($_) } @commands) || any { !$op->is_healthy($_) } $op->members;
 	});
-	push @{ $site->{afterwards} }, sub { $command->{ok} or croak "$command->{text}: $command->{output}" };
+	push @{ $site->{afterwards} }, sub { $_->{ok} or croak "$_->{text}: $_->{output}" for @commands };
 	return;
 }
 
@@ -118,8 +119,8 @@ our %all = (
 # Every second seed begins with one of these, so that 20 consecutive seeds have them all.
 my @openings = (
 	'paused_machine:a1', 'stop:b', 'replace:a2,a3+stop:a1', 'new_password:a1', 'power_cut:q,a,b',
-	'move:q1+paused_machine:a1', 'rolling_restart:a1', 'paused_machine:a', 'drain:a1',
-	'rolling_restart:q1');
+	'move:q1+paused_machine:a1', 'rolling_restart:a', 'paused_machine:a', 'drain:a1',
+	'rolling_restart:q');
 
 sub _nodes
 {
