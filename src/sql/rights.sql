@@ -25,7 +25,6 @@ BEGIN
                   'group_query', 'group_query_apart', 'group_prepared', 'group_resolve', 'groups_resolve', 'groups_end_orphans', 'in_doubt_list', 'token_prune',
                   'checkpoint_list', 'checkpoint_next', 'checkpoint_record', 'checkpoints_setup', 'checkpoints_upgrade',
                   'group_attachments', 'group_loss', 'group_record_attachment', 'group_restore_mismatch',
-                  'group_member_advice', 'group_member_report', 'group_learned_members', 'groups_record_members',
                   'group_budget_advice', 'group_member_advice', 'group_member_report', 'group_learned_members', 'groups_record_members',
                   'attach_group', 'break_group_deadlocks', 'group_waits', 'lock_blockers', 'lock_list', 'verify', 'verify_finding_list', 'verify_total_rows',
                   'activity_list', 'admission_cluster', 'admission_list', 'adopt_position', 'bootstrap', 'capture_row', 'desync', 'expel',

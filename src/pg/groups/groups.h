@@ -8,7 +8,6 @@
 #include "pg/groups/barrier.h"
 #include "pg/groups/checkpoint.h"
 #include "pg/groups/budget.h"
-#include "pg/groups/deadlock.h"
 #include "pg/groups/error_names.h"
 #include "pg/groups/guard.h"
 #include "pg/groups/history.h"

@@ -37,6 +37,7 @@
 #include "pg/followers/home_gate.h"
 #include "pg/followers/walsender.h"
 #include "pg/groups/groups.h"
+#include "pg/groups/monitor/deadlock.h"
 #include "pg/groups/plan/plan.h"
 #include "pg/groups/plan/split_scan.h"
 #include "pg/groups/schema/ddl.h"

@@ -26,6 +26,7 @@
 #include "pg/followers/keeper.h"
 #include "pg/followers/progress.h"
 #include "pg/groups/groups.h"
+#include "pg/groups/monitor/deadlock.h"
 #include "pg/groups/monitor/group_conditions.h"
 #include "pg/hooks/shmem_init.h"
 #include "pg/identity/closed.h"

@@ -1,5 +1,5 @@
 /*
- * pg/groups/deadlock.h - ends the wait of a deadlock's victim, in a group, with 40P01.
+ * pg/groups/monitor/deadlock.h - ends the wait of a deadlock's victim, in a group, with 40P01.
  *
  * deadlock.sql finds the victim.  Shared memory has one entry for each backend.
  */

@@ -1,5 +1,5 @@
 /*
- * pg/groups/deadlock.c - see deadlock.h.
+ * pg/groups/monitor/deadlock.c - see deadlock.h.
  */
 #include "postgres.h"
 
@@ -10,7 +10,7 @@
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 
-#include "pg/groups/deadlock.h"
+#include "pg/groups/monitor/deadlock.h"
 #include "pg/node/error.h"
 #include "pg/patch/error_fields.h"
 #include "pg/util/compat.h"
