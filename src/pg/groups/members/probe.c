@@ -14,6 +14,8 @@
 #include "pg/groups/members/probe.h"
 #include "pg/util/clock.h"
 
+#define STEP_MAX_US		300000	/* a little more than the prober's longest sleep */
+
 #define QUERIES \
 	"SELECT mgrepl.history(), (SELECT count(datid) - 1 FROM pg_stat_activity" \
 	" WHERE usesysid IS NOT NULL), current_setting('max_connections')," \
@@ -92,6 +94,8 @@ void
 mgrepl_member_probe_start(MgProbe *probe, const MgGroupDefinition *definition)
 {
 	probe->started_us = mgrepl_now_us();
+	probe->advanced_us = probe->started_us;
+	probe->waited_us = 0;
 	if (!AcquireExternalFD())
 		return;
 	probe->login = PGRES_POLLING_WRITING;
@@ -229,11 +233,26 @@ continue_queries(MgProbe *probe, const MgGroupDefinition *definition, MgGroupLis
 	return false;
 }
 
+/*
+ * Returns the milliseconds that the member has had to answer.  A login takes several steps, and
+ * the lookup of another host name can block the prober for seconds between them.  Counting that
+ * time would make healthy members silent, and their group down.
+ */
+static int64
+count_wait(MgProbe *probe)
+{
+	int64		now_us = mgrepl_now_us();
+
+	probe->waited_us += Min(now_us - probe->advanced_us, STEP_MAX_US);
+	probe->advanced_us = now_us;
+	return probe->waited_us / 1000;
+}
+
 bool
 mgrepl_member_probe_advance(MgProbe *probe, const MgGroupDefinition *definition,
 							MgGroupListing *listing)
 {
-	int64		waited_ms = (mgrepl_now_us() - probe->started_us) / 1000;
+	int64		waited_ms = count_wait(probe);
 
 	while (probe->conn != NULL && socket_is_ready(probe))
 	{

@@ -28,6 +28,8 @@ typedef struct MgProbe
 	PostgresPollingStatusType login;
 	PGresult   *facts;			/* the result of its first query */
 	int64		started_us;
+	int64		advanced_us;
+	int64		waited_us;		/* for the member, without the prober's own delays */
 } MgProbe;
 
 extern void mgrepl_member_probe_start(MgProbe *probe, const MgGroupDefinition *definition);
