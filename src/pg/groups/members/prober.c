@@ -167,10 +167,12 @@ mgrepl_prober_keep(const List *servers)
 	mgrepl_group_members_forget(servers);
 }
 
+/* A connection to a wildcard address also ends on this host. */
 static bool
 is_loopback(const MgGroupAddress *address)
 {
 	return strncmp(address->host, "127.", 4) == 0 || strcmp(address->host, "::1") == 0 ||
+		strcmp(address->host, "0.0.0.0") == 0 || strcmp(address->host, "::") == 0 ||
 		pg_strcasecmp(address->host, "localhost") == 0;
 }
 
