@@ -115,7 +115,8 @@ is($old->run('TABLE account')->{sqlstate}, '40001', 'an older snapshot does not 
 $old->run('ROLLBACK');
 
 $rig->add_group('b');
-fails("SELECT mgrepl.alter_group('a', '$to_b')", qr/lacks shard/, 'a group keeps its database');
+fails("SELECT mgrepl.alter_group('a', '$to_b')", qr/restored or replaced/, 'a group keeps its database');
+fails("SELECT mgrepl.attach_group('a', '$to_b', force => true)", qr/lacks shard/, '... also by force');
 $q->sql(1, "SELECT mgrepl.alter_group('a', '$to_a sslmode=disable')");
 my $odd = q{'"O''dd %s".account'};
 fails(qq{SELECT mgrepl.shard_table($odd, 'k "1"', colocate_with => 'account')},
