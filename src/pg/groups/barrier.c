@@ -30,6 +30,7 @@
 #include "pg/commit/token.h"
 #include "pg/groups/atomic.h"
 #include "pg/groups/barrier.h"
+#include "pg/groups/budget.h"
 #include "pg/groups/link.h"
 #include "pg/groups/map.h"
 #include "pg/groups/query.h"
@@ -48,6 +49,9 @@
 /* The longest wait for the lock, and for the resolver */
 #define BARRIER_WAIT_MS		10000
 #define RESOLVER_POLL_MS	250
+
+/* The longest wait for the slots of all full groups, which the transaction may never use */
+#define SLOT_WAIT_MS		1000
 
 /* The longest time for which mgrepl.mark() stops commits while it waits for the groups */
 #define MARK_WAIT_MS		40000
@@ -193,10 +197,37 @@ begin_snapshots(const char *refusal)
 		(MyBgworkerEntry != NULL && strcmp(MyBgworkerEntry->bgw_library_name, "mgrepl") == 0);
 }
 
+/* Fills snapshots->groups, and starts a transaction in each group that can be reached. */
+static void
+connect_to_groups(void)
+{
+	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
+
+	mgrepl_budget_limit_waits(SLOT_WAIT_MS);
+	PG_TRY();
+	{
+		ListCell   *cell;
+
+		foreach(cell, mgrepl_map_groups())
+		{
+			Part	   *group = palloc(sizeof(Part));
+
+			group->name = lfirst(cell);
+			group->failure = attempt(renew_in, group->name);
+			snapshots->groups = lappend(snapshots->groups, group);
+		}
+	}
+	PG_FINALLY();
+	{
+		mgrepl_budget_limit_waits(0);
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(caller);
+}
+
 void
 mgrepl_barrier_before_query(void)
 {
-	MemoryContext caller;
 	ListCell   *cell;
 	ErrorData  *error = NULL;
 	bool		any = false;
@@ -215,17 +246,9 @@ mgrepl_barrier_before_query(void)
 		return;
 
 	/* Connect first, so that no commit waits for a group that is down. */
-	caller = MemoryContextSwitchTo(TopTransactionContext);
-	foreach(cell, mgrepl_map_groups())
-	{
-		Part	   *group = palloc(sizeof(Part));
-
-		group->name = lfirst(cell);
-		group->failure = attempt(renew_in, group->name);
-		any |= group->failure == NULL;
-		snapshots->groups = lappend(snapshots->groups, group);
-	}
-	MemoryContextSwitchTo(caller);
+	connect_to_groups();
+	foreach(cell, snapshots->groups)
+		any |= ((Part *) lfirst(cell))->failure == NULL;
 	deadline_us = mgrepl_deadline(BARRIER_WAIT_MS);
 	while (any && (error = attempt(take_snapshots, NULL)) != NULL && snapshots->unresolved != NULL)
 	{

@@ -53,6 +53,7 @@ typedef struct Shared
 
 static Shared *shared = NULL;
 static int	idle_timeout_ms = 10000;
+static int64 limit_us = PG_INT64_MAX;
 
 /* The last transaction has left nothing in the groups that needs its connections. */
 static bool may_close_unused = false;
@@ -231,7 +232,7 @@ await_slot(MgRemote *remote, int patience_ms)
 {
 	uint32		queue = hash_combine(MyDatabaseId, remote->server) % QUEUES;
 	pg_atomic_uint64 *retry_us = &shared->retry_us[queue];
-	int64		deadline_us = MS(mgrepl_remote_deadline(SLOT_WAIT_MS));
+	int64		deadline_us = Min(MS(mgrepl_remote_deadline(SLOT_WAIT_MS)), limit_us);
 
 	while (!mgrepl_deadline_passed(deadline_us))
 	{
@@ -253,6 +254,12 @@ await_slot(MgRemote *remote, int patience_ms)
 			 errhint("Use a smaller connection pool, or increase max_connections in the group."),
 			 mgrepl_remote_errfinal(remote)));
 	return false;
+}
+
+void
+mgrepl_budget_limit_waits(int timeout_ms)
+{
+	limit_us = timeout_ms > 0 ? mgrepl_deadline(timeout_ms) : PG_INT64_MAX;
 }
 
 bool

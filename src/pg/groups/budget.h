@@ -25,6 +25,12 @@ extern void mgrepl_budget_shmem_init(void);
 extern bool mgrepl_budget_connect(MgRemote *remote, int patience_ms);
 
 /*
+ * Ends all waits for a slot timeout_ms from now; 0 removes the limit.  The caller must remove it
+ * after an error too.
+ */
+extern void mgrepl_budget_limit_waits(int timeout_ms);
+
+/*
  * Call at the end of each transaction, when no group has an open one.  "may_close" must be false
  * while a prepared transaction still needs its connection.  Raises no error, and does not wait.
  */

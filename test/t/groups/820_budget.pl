@@ -108,6 +108,14 @@ is($refusals, 1, 'the group logs only the first refusal');
 is($q->try(1, q{SELECT mgrepl.group_query_apart('a', 'SELECT 1', false)})->{err},
 	'', 'sessions leave slots for the work of mgrepl');
 
+# The timeout is shorter than the ordinary wait for a slot.
+my $in_b = $gb->sql(1, 'SELECT min(id) FROM t');
+is( $client->run("SET statement_timeout = '12s'; BEGIN ISOLATION LEVEL REPEATABLE READ;
+		SELECT n FROM t WHERE id = $in_b")->{out},
+	24, 'REPEATABLE READ waits only briefly for a full group');
+is($client->run('TABLE t')->{sqlstate}, '53300', '... and fails if it uses that group');
+$client->run('ROLLBACK; RESET statement_timeout');
+
 my $waits = 'SELECT wait_event_type FROM pg_stat_activity WHERE pid = ' . $client->pid;
 $pid = $client->run(
 	'BEGIN; SET mgrepl.group_idle_timeout = 0;' . backend_in('b') . '; COMMIT; BEGIN')->{out};
