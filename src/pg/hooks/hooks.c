@@ -235,6 +235,7 @@ on_executor_start(QueryDesc *query, int flags)
 	mgrepl_bfabort_check_block();
 	mgrepl_cluster_locks_check();
 	mgrepl_secrets_check_plan(query->plannedstmt);
+	mgrepl_groups_expire_plans();
 	mgrepl_retry_forget();
 	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
 	{

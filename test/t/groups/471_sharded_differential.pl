@@ -310,6 +310,15 @@ repeat('SELECT labels(2)');
 is( must($actor, q{BEGIN; SET LOCAL app.seen = ''; UPDATE kind SET label = 'new'; SELECT current_setting('app.seen') || '.'; ROLLBACK}),
 	'new new .', 'in a trigger, a function that has run before sees all changes of a reference table');
 
+for my $case ([ 'a constant key', 'k = 2' ], [ 'all keys', 'true' ])
+{
+	must($actor, qq{CREATE OR REPLACE FUNCTION labels(key int) RETURNS text LANGUAGE plpgsql
+		AS \$\$ BEGIN RETURN max(label) FROM "Line's" JOIN kind USING (kind) WHERE $case->[1]; END \$\$});
+	repeat('SELECT labels(2)');
+	is( must($actor, q{BEGIN; SET LOCAL app.seen = ''; UPDATE kind SET label = 'new'; SELECT current_setting('app.seen') || '.'; ROLLBACK}),
+		'new new .', "... also with $case->[0]");
+}
+
 repeat(q{EXECUTE typed('1')});
 must($sides[0]{observer}, 'ALTER TYPE mood RENAME TO temper');
 is(repeat(q{EXECUTE typed('1')}), 1, 'a cached plan follows the renaming of a type');

@@ -23,6 +23,7 @@
 #include "optimizer/optimizer.h"
 #include "parser/parsetree.h"
 #include "utils/builtins.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
@@ -39,6 +40,9 @@
 #define FETCH_ROWS		1000
 #define TARGET_ALIAS	MG_ONE_KEY_ALIAS "target"
 
+/* The hash value of a function that stands for the copies.  A collision only causes replanning. */
+#define COPIES_HASH		0x6d677266
+
 typedef struct Survey
 {
 	List	   *queries;		/* the statement and its subqueries */
@@ -47,6 +51,9 @@ typedef struct Survey
 	bool		has_parameters;
 	bool		needs_original; /* of a reference table */
 } Survey;
+
+/* A plan has come to depend on COPIES_HASH since the last invalidation. */
+static bool has_expiring_plan = false;
 
 /* postgres_fdw returns 0 for xmin and the like, and a ctid matches a row in each shard. */
 static void
@@ -358,6 +365,27 @@ plan_with_route(planner_hook_type next, Query *query, const char *text, int opti
 	return plan;
 }
 
+/* Limits a plan to one execution, even if the plan cache keeps it. */
+static void
+expire_after_use(PlannedStmt *plan)
+{
+	PlanInvalItem *item = makeNode(PlanInvalItem);
+
+	item->cacheId = PROCOID;
+	item->hashValue = COPIES_HASH;
+	plan->invalItems = lappend(plan->invalItems, item);
+	has_expiring_plan = true;
+}
+
+void
+mgrepl_groups_expire_plans(void)
+{
+	if (!has_expiring_plan)
+		return;
+	has_expiring_plan = false;
+	CallSyscacheCallbacks(PROCOID, COPIES_HASH);
+}
+
 PlannedStmt *
 mgrepl_groups_plan(planner_hook_type next, Query *query, const char *text, int options,
 				   ParamListInfo params)
@@ -375,7 +403,12 @@ mgrepl_groups_plan(planner_hook_type next, Query *query, const char *text, int o
 		(options & CURSOR_OPT_SCROLL) != 0)
 		return next(query, text, options, params);
 	if (query->commandType == CMD_INSERT)
-		return mgrepl_split_plan(next, query, text, options, params);
+	{
+		plan = mgrepl_split_plan(next, query, text, options, params);
+		if (params == NULL && survey.has_reference)
+			expire_after_use(plan);
+		return plan;
+	}
 
 	/* A cached plan may later run in a trigger, which must read a reference table's original. */
 	if (params == NULL && survey.has_parameters && !survey.has_reference &&
@@ -386,6 +419,8 @@ mgrepl_groups_plan(planner_hook_type next, Query *query, const char *text, int o
 		next(copyObjectImpl(query), text, options, params);
 	shards = makeStringInfo();
 	scan = make_scan(plan, shards);
+	if (params == NULL && survey.has_reference)
+		expire_after_use(plan);
 
 	/* The values of the parameters may select one shard, so discourage a generic plan. */
 	if (scan == NULL && params == NULL && survey.has_parameters)

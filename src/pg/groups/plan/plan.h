@@ -12,4 +12,10 @@
 extern PlannedStmt *mgrepl_groups_plan(planner_hook_type next, Query *query, const char *text,
 									   int options, ParamListInfo params);
 
+/*
+ * Call when a plan starts to run.  Invalidates the cached plans that may read a group's copy of a
+ * reference table.  Their next use could be in a trigger, which must read the original.
+ */
+extern void mgrepl_groups_expire_plans(void);
+
 #endif							/* MGREPL_GROUPS_PLAN_H */
