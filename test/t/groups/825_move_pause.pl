@@ -148,4 +148,27 @@ $rig->wait_resolved;
 is($q->sql(1, "$home; $content; SELECT sum(n) FROM account"), "b\n$expected\n6", '... with all rows and changes');
 is($q->sql(1, 'TABLE mgrepl_groups.move_progress'), '', '... and leaves no record');
 
+# ---- the copy resumes within a tenant that is larger than a writeset ----
+
+# Without a primary key, a deletion sends the whole row.
+$q->sql(1, q{
+	CREATE TABLE event (account int REFERENCES account, note text);
+	SELECT mgrepl.shard_table('event', 'account', colocate_with => 'account')});
+$q->sql(1, "INSERT INTO event SELECT $moved, g || repeat('x', 1000) FROM generate_series(1, 6000) g");
+$source->sql(1, q{ALTER SYSTEM SET mgrepl.max_ws_size = '3MB'});
+$source->sql(1, 'SELECT pg_reload_conf()');
+$source->wait_sql(1, 'SHOW mgrepl.max_ws_size', '3MB');
+$target->sql(1, 'DROP EVENT TRIGGER ddl');
+$mover = $q->session(1);
+$q->sql(1, q{SELECT mgrepl.move_begin('account', 0, 'a')});
+step_until('rows_copied > 0');
+step_until('rows_copied > 0') while $source->sql(1, 'SELECT count(*) FROM mgrepl_s0_public.event') < 4000;
+
+# The worker has its own connection, and therefore no cursor.
+continue_move();
+is($mover->finish->{err}, '', 'a copy resumes within a large tenant');
+is($q->sql(1, "$home; $content; SELECT count(*), count(DISTINCT note) FROM event"),
+	"a\n$expected\n6000|6000", '... and has each row once');
+$mover->quit;
+
 done_testing();

@@ -8,7 +8,42 @@
 -- The batches are ordered by the hash of the shard key.  Different keys need not come from the same
 -- snapshot.  So if the cursor is lost with its member, a new one continues at the last key.
 
--- Declares the cursor.  Returns the change in the number of copied rows.
+-- Deletes a batch of the target's rows of a key, and returns their number.  It undoes the copy in
+-- reverse order, so no foreign key is violated.  With a cycle, the rows came in one batch.
+CREATE FUNCTION mgrepl.move_copy_delete(m record, key integer) RETURNS bigint
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    of_key text := 'hash_array(ARRAY[%3$s]) = ' || key;
+    deleted bigint;
+BEGIN
+    IF m.cyclic THEN
+        RETURN (SELECT r[1] FROM mgrepl.group_query(m.target, format('WITH %s SELECT %s',
+            mgrepl.move_sql(m, 'd%1$s AS (DELETE FROM %11$s WHERE ' || of_key || ' RETURNING 1)', ','),
+            mgrepl.move_sql(m, '(SELECT count(*) FROM d%1$s)', '+')), true) r);
+    END IF;
+
+    -- Each batch searches the shard again, so it is as large as a writeset safely allows.
+    FOR t IN REVERSE cardinality(m.tables)..1 LOOP
+        SELECT r[1] INTO deleted FROM mgrepl.group_query(m.target, mgrepl.move_sql(m, $sql$
+            WITH x AS MATERIALIZED (
+                SELECT shard, tid FROM (
+                    SELECT shard, tid, sum(bytes) OVER (ROWS UNBOUNDED PRECEDING) - bytes
+                    FROM (SELECT s.tableoid, s.ctid, octet_length(concat(s.*)) + 100
+                          FROM %11$s s WHERE $sql$ || of_key || $sql$ LIMIT 100000)
+                        s (shard, tid, bytes)) s (shard, tid, earlier)
+                WHERE earlier < least(pg_size_bytes('64 MB'),
+                    nullif(pg_size_bytes(current_setting('mgrepl.max_ws_size')), 0) / 4)),
+            d AS (DELETE FROM %11$s WHERE ctid = ANY (ARRAY(SELECT tid FROM x))
+                  AND ((tableoid, ctid) IN (TABLE x)) IS TRUE RETURNING 1)
+            SELECT count(*) FROM d$sql$, '', t), true) r;
+        EXIT WHEN deleted > 0;
+    END LOOP;
+    RETURN deleted;
+END $$;
+COMMENT ON FUNCTION mgrepl.move_copy_delete IS 'internal: deletes rows that a move will copy again';
+
+-- Declares the cursor, once the target has no rows of from_key.  Returns the change in the number
+-- of copied rows.
 CREATE FUNCTION mgrepl.move_copy_open(m record, from_key integer) RETURNS bigint
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -16,6 +51,15 @@ DECLARE
     name text := 'mgrepl_copy_' || replace(gen_random_uuid()::text, '-', '');
     deleted bigint;
 BEGIN
+    -- The target can have a part of the last key.  Another session may still have the old cursor,
+    -- and must not continue with it.
+    IF from_key IS NOT NULL THEN
+        deleted := mgrepl.move_copy_delete(m, from_key);
+    END IF;
+    IF deleted > 0 THEN
+        UPDATE mgrepl_groups.move_progress SET cursor_name = NULL WHERE id = m.id;
+        RETURN -deleted;
+    END IF;
     PERFORM mgrepl.move_query(m.source, 'CLOSE ' || r[1], false)
     FROM mgrepl.move_query(m.source,
         'SELECT name FROM pg_cursors WHERE name ~ ''^mgrepl_copy_[0-9a-f]+$''', false) r;
@@ -37,16 +81,8 @@ BEGIN
         coalesce('k >= ' || from_key, 'true'),
         CASE WHEN m.cyclic THEN 'k' ELSE 'k, t ROWS UNBOUNDED PRECEDING' END,
         CASE WHEN m.source IS NOT NULL THEN '; COMMIT AND CHAIN' END), false);
-
-    -- The target can have a part of the last key.
-    IF from_key IS NOT NULL THEN
-        SELECT r[1] INTO deleted FROM mgrepl.group_query(m.target, format('WITH %s SELECT %s',
-            mgrepl.move_sql(m, 'd%1$s AS (DELETE FROM %11$s WHERE hash_array(ARRAY[%3$s]) = '
-                || from_key || ' RETURNING 1)', ','),
-            mgrepl.move_sql(m, '(SELECT count(*) FROM d%1$s)', '+')), true) r;
-    END IF;
     UPDATE mgrepl_groups.move_progress SET cursor_name = name, batch = 0 WHERE id = m.id;
-    RETURN -coalesce(deleted, 0);
+    RETURN 0;
 END $$;
 COMMENT ON FUNCTION mgrepl.move_copy_open IS 'internal: starts or resumes the copy of a shard';
 
@@ -114,4 +150,5 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION mgrepl.move_copy IS 'internal: copies a batch of rows';
 
-REVOKE ALL ON FUNCTION mgrepl.move_copy_open, mgrepl.move_copy_insert, mgrepl.move_copy FROM PUBLIC;
+REVOKE ALL ON FUNCTION mgrepl.move_copy_delete, mgrepl.move_copy_open, mgrepl.move_copy_insert,
+    mgrepl.move_copy FROM PUBLIC;
