@@ -75,15 +75,17 @@ sub back_up
 		'--target=' . backup_of($name), qw(-- --no-sync));
 }
 
-# Sets a global checkpoint, and returns its name.
+# Sets a global checkpoint, and returns its name.  With unconfirmed => 1, it is as if the leader
+# had failed after sending its own mark.
 sub checkpoint
 {
-	my ($database) = @_;
+	my ($database, %p) = @_;
 	my $connect = '\c ' . ($database // 'postgres');
 	my $number = sql('q', $connect, q{SELECT split_part(mgrepl.history(), '/', 2)});
 	my $name = "mgrepl_gcp_${number}_" . ++$n_checkpoints;
 
 	sql('q', $connect, "SELECT mgrepl.mark('$name')");
+	sql('q', $connect, "SELECT mgrepl.mark('${name}_ok')") if !$p{unconfirmed};
 	return $name;
 }
 

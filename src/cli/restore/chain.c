@@ -24,6 +24,8 @@
 
 #define US_PER_S	INT64_C(1000000)
 
+#define CONFIRMATION_SUFFIX	"_ok"
+
 /* What one WAL file has after the end of the backup */
 typedef struct file_content
 {
@@ -88,12 +90,20 @@ cli_chain_find(const cli_chain *chain, const char *name)
 
 /* Any role that may set marks chooses their names, and those would reach the terminal. */
 static bool
-is_checkpoint(const char *name)
+is_checkpoint_with(const char *name, const char *suffix)
 {
 	size_t		len = strlen(CLI_CHECKPOINT_PREFIX);
 
 	return strncmp(name, CLI_CHECKPOINT_PREFIX, len) == 0 &&
-		name[len + strspn(name + len, "0123456789_")] == '\0';
+		strlen(name) >= len + strlen(suffix) &&
+		strspn(name + len, "0123456789_") >= strlen(name) - len - strlen(suffix) &&
+		strcmp(name + strlen(name) - strlen(suffix), suffix) == 0;
+}
+
+static bool
+is_checkpoint(const char *name)
+{
+	return is_checkpoint_with(name, "");
 }
 
 /* Takes over a checkpoint that is older than all others. */
@@ -206,7 +216,8 @@ visit_record(void *arg, const cli_wal_record *record)
 			content->last_commit_us = record->time_us;
 			break;
 		case CLI_WAL_MARK:
-			if (!is_checkpoint(record->name))
+			if (!is_checkpoint(record->name) &&
+				!is_checkpoint_with(record->name, CONFIRMATION_SUFFIX))
 				break;
 			checkpoint = mg_alloc(sizeof(*checkpoint));
 			*checkpoint = (cli_checkpoint) {.time_us = record->time_us,
@@ -258,6 +269,36 @@ check_backup_end(const cli_chain *chain)
 	return false;
 }
 
+/* Takes over a checkpoint or confirmation that is older than all others. */
+static bool
+take_mark(cli_chain *chain, cli_checkpoint *mark)
+{
+	cli_checkpoint **found;
+	cli_checkpoint *confirmation;
+
+	if (!is_checkpoint(mark->name))
+	{
+		mark->name[strlen(mark->name) - strlen(CONFIRMATION_SUFFIX)] = '\0';
+		if ((found = tsearch(mark, &chain->confirmations, compare_names)) == NULL)
+			mg_out_of_memory(0);
+		else if (*found != mark)
+			free(mark);
+		return true;
+	}
+	if ((found = tfind(mark, &chain->confirmations, compare_names)) != NULL)
+	{
+		confirmation = *found;
+		(void) tdelete(mark, &chain->confirmations, compare_names);
+		free(confirmation);
+	}
+	else if (chain->sharding.n_groups > 0)
+	{
+		free(mark);
+		return true;
+	}
+	return append(chain, mark);
+}
+
 bool
 cli_chain_read(cli_chain *chain)
 {
@@ -279,7 +320,7 @@ cli_chain_read(cli_chain *chain)
 	{
 		content.newest = checkpoint->older;
 		checkpoint->later_commits = chain->n_commits - checkpoint->later_commits;
-		if (!append(chain, checkpoint))
+		if (!take_mark(chain, checkpoint))
 			return false;
 	}
 	chain->is_read = content.has_backup_end;

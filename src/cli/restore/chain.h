@@ -5,6 +5,9 @@
  * gap in its archive.  They are read on demand, the newest first.  A list that cli_chain_list()
  * has printed stands for a backup and an archive on another machine.
  *
+ * A query cluster's chain omits each checkpoint whose confirmation (pg/groups/checkpoint.h) is not
+ * in its archive.
+ *
  * A chain's memory lasts as long as the process.  Functions that return false have reported why.
  */
 #ifndef MG_CLI_RESTORE_CHAIN_H
@@ -40,6 +43,7 @@ typedef struct cli_chain
 	cli_checkpoint *oldest;
 	int			n_checkpoints;
 	void	   *by_name;		/* a tree of tsearch() */
+	void	   *confirmations;	/* another: those whose checkpoints have not been read yet */
 	uint64_t	n_commits;
 	int64_t		last_commit_us;
 	int64_t		reached_us;		/* the time of the oldest record; INT64_MAX at first */

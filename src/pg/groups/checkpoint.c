@@ -8,6 +8,11 @@
  * The wait for the query cluster's own mark has no deadline.  If the barrier ended before the mark
  * had its seqno, a decision could precede the mark although a group has not prepared its part.
  * That wait is as long as the wait of any other commit.
+ *
+ * A failover can still lose the barrier while the mark is on its way.  A decision that then
+ * precedes the mark needs this node's local lock, so the holder gets an error instead of its turn.
+ * The mark may be set all the same, and therefore a second one confirms that there was no error.  A
+ * certification key on the mark was rejected: it would also fail the commits that follow the mark.
  */
 #include "postgres.h"
 
@@ -52,6 +57,9 @@
 #define OLD_AFTER		12
 
 #define SCHEDULES_MAX	256
+
+/* src/cli/restore/chain.c looks for it. */
+#define CONFIRMATION_SUFFIX	"_ok"
 
 /* In shared memory, because databases take turns if there are more of them than workers. */
 typedef struct Schedule
@@ -307,6 +315,12 @@ set_marks(Round *round)
 }
 
 static void
+confirm_checkpoint(Round *round)
+{
+	(void) mgrepl_mark_set(psprintf("%s" CONFIRMATION_SUFFIX, round->checkpoint.name));
+}
+
+static void
 record_checkpoint(Round *round)
 {
 	const Checkpoint *checkpoint = &round->checkpoint;
@@ -327,6 +341,8 @@ take_checkpoint(Round *round)
 	if (error == NULL && round->checkpoint.name != NULL)
 	{
 		error = run_step(set_marks, round);
+		if (error == NULL)
+			error = run_step(confirm_checkpoint, round);
 		if (error == NULL)
 			error = run_step(record_checkpoint, round);
 		if (error == NULL)

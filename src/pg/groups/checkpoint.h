@@ -3,7 +3,8 @@
  *
  * A global checkpoint is a mark named mgrepl_gcp_<database number>_<n>, where n is the time in
  * microseconds since 2000, raised if necessary to exceed all earlier ones.  It is set in the groups
- * first, so it is valid only if the query cluster has it.
+ * first, and then in the query cluster.  It is valid only if the query cluster also has its
+ * confirmation, a later mark with "_ok" appended to the name.
  *
  * The leader of the query cluster takes one every mgrepl.global_checkpoint_interval, unless no
  * cluster has written since the last.  An attempt stops the commits that span clusters, and is

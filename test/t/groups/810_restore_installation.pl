@@ -102,6 +102,7 @@ transfer(3);
 my $common = checkpoint();
 my $expected = sql('q', $books);
 transfer(4);
+my $unconfirmed = checkpoint(undef, unconfirmed => 1);
 my %last = (a => archive_all('a'));
 my $later = checkpoint();
 split_switch('b');
@@ -129,7 +130,7 @@ ends([ @plan, "--time=$time" ], 5, qr/all clusters have is $older,/, '--time lim
 ends([ @plan, "--time=$time", "--mark=$older" ], 0, qr/--in-place .*--mark=$older/, '... can stay');
 ends([ @plan, '--time=2027-03-01 14:30:00' ], 2, qr/not a time with a zone/, '... and needs a zone');
 ends([ @plan, "--mark=$_" ], 5, qr/not all clusters .* can be recovered to checkpoint "$_"/,
-	"checkpoint $_ cannot be accepted") for $too_early, $later;
+	"checkpoint $_ cannot be accepted") for $too_early, $unconfirmed, $later;
 
 # ---- wrong or damaged input ----
 my @form = qw(restore --installation);
