@@ -6,7 +6,8 @@
  * refusals.  If commits may be lost, it fails with a description of the loss; with force => true,
  * it gives that description as a warning and accepts the loss.  It needs no force if both clusters
  * have recovered to the same mark.  It reads that from their timeline history files, so a restore
- * must name the mark or global checkpoint (checkpoint.h) in recovery_target_name.
+ * must name the mark or global checkpoint (checkpoint.h) in recovery_target_name.  A restored
+ * group also records which copy of the query database has attached it, and any other needs force.
  *
  * The VERSION of a group's foreign server describes the last attachment in four words:
  *

@@ -68,6 +68,28 @@ END
 $$;
 COMMENT ON FUNCTION mgrepl.group_loss IS 'internal: describes the commits that a node group lacks';
 
+-- Notes in a restored group that this database uses it in place of the history "former".  A restore
+-- of the group to a mark of that history removes the note.  A transaction that is prepared in the
+-- group may block this, and is resolved only after the attachment.
+CREATE FUNCTION mgrepl.group_note_successor(name text, former text) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+    PERFORM mgrepl.group_query_apart(name, format($sql$
+        SET LOCAL lock_timeout = '5s';
+        CREATE SCHEMA IF NOT EXISTS mgrepl_restored;
+        CREATE TABLE IF NOT EXISTS mgrepl_restored.successors (
+            former text, successor text, PRIMARY KEY (former, successor));
+        INSERT INTO mgrepl_restored.successors VALUES (%L, %L) ON CONFLICT DO NOTHING$sql$,
+        former, mgrepl.history()));
+EXCEPTION WHEN lock_not_available OR transaction_rollback OR insufficient_privilege THEN
+    RAISE WARNING 'could not record the attachment in group "%": %', name, SQLERRM
+        USING HINT = 'If you repeat this restore, be sure to restore this group again.';
+END
+$$;
+COMMENT ON FUNCTION mgrepl.group_note_successor IS
+'internal: records in a restored node group which database uses it';
+
 -- Describes why a restored group may not match this restored database, or returns null.
 CREATE FUNCTION mgrepl.group_restore_mismatch(name text, recorded text[]) RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
@@ -80,6 +102,17 @@ BEGIN
     IF own ^@ 'mgrepl_gcp_' AND NOT own ^@ mgrepl.checkpoint_prefix() THEN
         RETURN format('The query cluster stopped at %s, a global checkpoint of another database. '
             'Transactions that wrote in several clusters may be half applied.', own);
+    END IF;
+
+    -- The nested test keeps the second query from running without the table.
+    IF EXISTS (SELECT FROM mgrepl.group_query_apart(name, $sql$SELECT 1 FROM pg_tables
+        WHERE (schemaname, tablename) = ('mgrepl_restored', 'successors')$sql$)) THEN
+        IF EXISTS (SELECT FROM mgrepl.group_query_apart(name, format(
+            'SELECT 1 FROM mgrepl_restored.successors WHERE former = %L AND successor <> %L',
+            recorded[1], mgrepl.history()))) THEN
+            RETURN 'Since its recovery, the group was attached to another copy of this database, '
+                'so it may have later commits. Restore the group again.';
+        END IF;
     END IF;
     BEGIN
         other := max(r[1]) FROM mgrepl.group_query_apart(name,
@@ -142,6 +175,10 @@ BEGIN
             USING DETAIL = loss;
     END IF;
 
+    IF is_copy AND recorded[2] <> actual THEN
+        PERFORM mgrepl.group_note_successor(name, recorded[1]);
+    END IF;
+
     -- With a new number, the positions of earlier checkpoints no longer apply to the group.
     PERFORM mgrepl.group_record_attachment(name, actual,
         CASE WHEN loss IS NULL AND NOT is_copy THEN recorded[4]::bigint END);
@@ -151,4 +188,4 @@ COMMENT ON FUNCTION mgrepl.attach_group(text, text, boolean) IS
 'resumes the use of a node group after a restore or a forced bootstrap, or describes the loss';
 
 REVOKE ALL ON FUNCTION mgrepl.group_record_attachment, mgrepl.group_loss,
-    mgrepl.group_restore_mismatch, mgrepl.attach_group FROM PUBLIC;
+    mgrepl.group_note_successor, mgrepl.group_restore_mismatch, mgrepl.attach_group FROM PUBLIC;

@@ -93,6 +93,15 @@ is($copy->sql(1, 'SELECT sum(balance) + (SELECT sum(balance) FROM cash) FROM acc
 cmp_ok($copy->sql(1, 'SELECT count(*) FROM cash'), '>=', $rows, '... with all earlier commits');
 $copy->wait_sql(1, "SELECT max(name) > '$other' FROM mgrepl.global_checkpoints", 't');
 
+# The installation is restored to the same checkpoint again, but group a is forgotten.
+$copy->sql(1, 'UPDATE account SET balance = balance + 1');
+my $again = restore($q, $mark);
+like($again->try(1, attach('a', $copies{a}))->{err}, qr/55000.*attached\ to\ another\ copy/sx,
+	'a group that was used since its recovery needs consent');
+my $fresh = restore($rig->group('a'), $mark);
+is($again->try(1, attach('a', $fresh))->{err}, '', '... until it is restored again');
+$_->node(1)->stop for $again, $fresh;
+
 # The earlier recovery says nothing about these branches.
 for my $cluster ($copy, $copies{a})
 {
