@@ -27,6 +27,9 @@ my $loads = 0;
 my $unknown = qr/^(?:08|57P0[12])/;
 my $transient = qr/^(?:08|40|53|57|55P03|25006)/;
 
+# A query node that a mishap keeps out of its cluster tells its clients to use another node.
+my $stays_out = qr/ 55000 ERROR: +this node cannot start replication:/;
+
 sub create
 {
 	my ($q) = @_;
@@ -141,7 +144,7 @@ sub audit
 	is($q->sql(1, "$repeatable; SELECT id FROM (SELECT id, $balance - balance AS n FROM account
 			UNION ALL SELECT account, amount FROM entry) x GROUP BY id HAVING sum(n) <> 0"),
 		'', "$title: each balance matches its entries");
-	is(join("\n", grep { (split)[3] !~ $transient } split /\n/, $bank->errors(@kinds)),
+	is(join("\n", grep { (split)[3] !~ $transient && !/$stays_out/ } split /\n/, $bank->errors(@kinds)),
 		'', "$title: all errors were transient");
 	return;
 }
