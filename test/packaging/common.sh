@@ -4,6 +4,7 @@
 
 set -euo pipefail
 exec </dev/null
+[ "${1:-}" = isolated ] || . test/lib/guard.sh
 . test/lib/common.sh
 . test/lib/root.sh
 

@@ -4,7 +4,7 @@
 # lacks comes from its own log and from the others' logs.  At the end nothing
 # that was acknowledged is missing.
 #
-# MGREPL_LONG=1 makes it 50 rounds (make test-long); MG_SEED=n repeats a run's
+# MGREPL_LONG=1 makes it 50 rounds; MG_SEED=n repeats a run's
 # choices, MGREPL_ROUNDS=n its length.
 
 use strict;

@@ -64,7 +64,7 @@ $session->quit;
 
 if (!$ENV{MGREPL_LONG})
 {
-	Test::More->builder->skip('the restarts and rebuilds are for make test-maintenance');
+	Test::More->builder->skip('the restarts and rebuilds need MGREPL_LONG');
 	done_testing();
 	exit;
 }

@@ -22,8 +22,9 @@ sub bash
 
 # ---- selection ----
 my $every = bash('ls test/t/*/*.pl');
-is(bash('for suite in main rest slow long; do select_files $suite; done | sort'), $every, 'each file is in one suite');
-is(bash('for i in 1 2 3; do PART=$i/3 select_files all long; done | sort'), $every, '... and in one part');
+is(bash('for suite in main rest slow long newer asserts major; do select_files $suite; done | sort'), $every, 'each file is in one suite');
+is(bash('for i in 1 2 3; do PART=$i/3 select_files "*"; done | sort'), $every, '... and in one part');
+is(bash('PART=1/3 select_files 001 003 004'), bash('PART=1/3 select_files 003'), '... which no other file changes');
 like(bash('PART=4/3 select_files all; echo $?'), qr/^PART must be.*\n1$/, 'a part that does not exist is refused');
 is(bash('grep -l MgRelease $(select_files main)'), '', 'the main suite builds no earlier release');
 
