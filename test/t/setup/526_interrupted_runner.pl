@@ -41,8 +41,8 @@ for my $case (@cases)
 	my ($input, $output) = ('', '');
 	my $run = IPC::Run::start(
 		[ 'bash', '-c', 'echo $$; exec bash "$@"', 'bash', "$dir/runner", $tree, $node->data_dir ],
-		\$input, \$output, IPC::Run::timeout(MgCluster::limit_s(60)),
-		init => sub { setpgrp 0, 0; $SIG{INT} = 'DEFAULT'; });    ## no critic (RequireLocalizedPunctuationVars)
+		init => sub { setpgrp 0, 0; $SIG{INT} = 'DEFAULT'; },    ## no critic (RequireLocalizedPunctuationVars)
+		'<', \$input, '>', \$output, IPC::Run::timeout(MgCluster::limit_s(60)));
 
 	$run->pump until $output =~ /\n.*\n/;
 	my @pids = split ' ', $output;
