@@ -49,3 +49,10 @@ select_files()			# WORD ...
 
 	select_part <<<"$(for word; do files_of "$word"; done | awk '!seen[$0]++')"
 }
+
+# Prints where the output of this version of a TAP file is kept after it has passed.  One check can
+# run the file on several versions of PostgreSQL, and each needs its own pass.
+kept_output()			# FILE
+{
+	echo "$MG_PASSED/$(basename "$1" .pl).$(mg_major).$(sha256sum <"$1" | cut -c 1-16)"
+}

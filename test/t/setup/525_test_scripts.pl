@@ -27,6 +27,8 @@ is(bash('for i in 1 2 3; do PART=$i/3 select_files "*"; done | sort'), $every, '
 is(bash('PART=1/3 select_files 001 003 004'), bash('PART=1/3 select_files 003'), '... which no other file changes');
 like(bash('PART=4/3 select_files all; echo $?'), qr/^PART must be.*\n1$/, 'a part that does not exist is refused');
 is(bash('grep -l MgRelease $(select_files main)'), '', 'the main suite builds no earlier release');
+is(bash('for major in 16 17 17; do PG_CONFIG= PG_MAJOR=$major kept_output README.md; done | uniq | wc -l'), 2,
+	'a pass on one version of PostgreSQL does not count for another');
 
 # ---- skips ----
 append_to_file("$dir/078_a.log", <<'TAP');
