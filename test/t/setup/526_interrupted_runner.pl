@@ -57,4 +57,10 @@ for my $case (@cases)
 	ok(!kill(0, $pids[2]) && !-e $node->data_dir . '/postmaster.pid', "$name: the server has shut down");
 }
 
+# The shell starts this reader as a child of the guard, and it exits only after the guard.
+my $piped = '';
+IPC::Run::run([ 'bash', '-c', 'perl "$0" echo done > >(cat); echo "status $?" >&2', "$tree/test/lib/guard" ],
+	'>&', \$piped, IPC::Run::timeout(MgCluster::limit_s(60)));
+is(join(',', sort split /\n/, $piped), 'done,status 0', 'the guard does not wait for an inherited child');
+
 done_testing();
