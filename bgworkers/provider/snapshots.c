@@ -9,6 +9,7 @@
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/pg_subscription.h"
+#include "storage/fd.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 

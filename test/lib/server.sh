@@ -3,7 +3,7 @@
 # test/lib/server.sh - finds the machine's PostgreSQL, and makes a private copy of it with mgrepl.
 
 # The supported major versions, newest first.
-mg_majors=(18 17 16 15)
+mg_majors=(19 18 17 16 15)
 
 # Prints the major version of PG_CONFIG, or else PG_MAJOR.
 mg_major()

@@ -302,6 +302,7 @@ select_row(Relation table, const char *sql, int n, const char *const *parameters
 
 	for (int i = 0; i < list_length(types); i++)
 		TupleDescInitEntry(columns, (AttrNumber) (i + 1), NULL, list_nth_oid(types, i), -1, 0);
+	MgFinishTupleDesc(columns);
 	row = MakeSingleTupleTableSlot(columns, &TTSOpsMinimalTuple);
 	select_into(rows, table, sql, n, parameters);
 	if (!tuplestore_gettupleslot(rows, true, true, row))

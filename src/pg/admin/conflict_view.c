@@ -25,6 +25,7 @@
 #include "utils/rls.h"
 #include "utils/syscache.h"
 #include "utils/timestamp.h"
+#include "utils/tuplestore.h"
 
 #include "pg/conflict/conflict_log.h"
 #include "pg/node/error.h"

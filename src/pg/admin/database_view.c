@@ -18,6 +18,7 @@
 #include "miscadmin.h"
 #include "storage/fd.h"
 #include "utils/builtins.h"
+#include "utils/tuplestore.h"
 
 #include "pg/admin/database_view.h"
 #include "pg/node/database_map.h"

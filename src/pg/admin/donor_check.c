@@ -13,6 +13,7 @@
 #include "miscadmin.h"
 #include "storage/latch.h"
 #include "utils/builtins.h"
+#include "utils/tuplestore.h"
 
 #include "host/os/program.h"
 #include "pg/admin/donor_check.h"

@@ -14,6 +14,7 @@
 #include "storage/shmem.h"
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
+#include "utils/tuplestore.h"
 
 #include "host/os/statefile.h"
 #include "pg/admin/health.h"

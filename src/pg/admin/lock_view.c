@@ -14,6 +14,7 @@
 #include "storage/lock.h"
 #include "utils/builtins.h"
 #include "utils/hsearch.h"
+#include "utils/tuplestore.h"
 
 #include "pg/lock/lock_request.h"
 #include "pg/node/error.h"

@@ -17,6 +17,7 @@
 #include "utils/guc.h"
 #include "utils/inval.h"
 #include "utils/snapmgr.h"
+#include "utils/tuplestore.h"
 
 #include "pg/admin/other_databases.h"
 #include "pg/node/database_map.h"

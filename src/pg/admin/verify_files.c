@@ -26,6 +26,7 @@
 #include "pg/node/error.h"
 #include "pg/storage/history.h"
 #include "pg/util/clock.h"
+#include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/page_test.h"
 #include "pg/util/waits.h"

@@ -8,6 +8,7 @@
 #include "storage/lwlock.h"
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
+#include "utils/tuplestore.h"
 
 #include "core/wire.h"
 #include "pg/admin/verify_piece.h"

@@ -11,6 +11,7 @@
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "utils/builtins.h"
+#include "utils/tuplestore.h"
 
 #include "host/os/clock.h"
 #include "pg/node/error.h"

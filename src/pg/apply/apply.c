@@ -530,9 +530,9 @@ apply_update(MgOpenTable *t, const MgRow *key, LockTupleMode held, MgApplyPoint 
 			mgrepl_shrink_row(t->table, t->new_slot);
 		mgrepl_shrink_indexed(t, t->new_slot);
 	} while (!lock_for_change(t, mode, held, at) ||
-			 !check_lock(mgrepl_lock_result(table_tuple_update(t->rel, &t->local_slot->tts_tid, t->new_slot,
-															   GetCurrentCommandId(true), GetActiveSnapshot(),
-															   InvalidSnapshot, true, &failure, &mode, &which))));
+			 !check_lock(mgrepl_lock_result(MgUpdateTuple(t->rel, &t->local_slot->tts_tid, t->new_slot,
+														  GetCurrentCommandId(true), GetActiveSnapshot(),
+														  &failure, &mode, &which))));
 
 	if (at->row_flags & MG_ROW_CONTINUES)
 		mgrepl_chain_remember(&at->chains, t);
@@ -553,8 +553,8 @@ apply_delete(MgOpenTable *t, const MgRow *key, bool moved, MgApplyPoint *at)
 	{
 		fetch_old_row(t, key, at);
 	} while (!lock_for_change(t, LockTupleExclusive, LockTupleExclusive, at) ||
-			 !check_lock(mgrepl_lock_result(table_tuple_delete(t->rel, &t->local_slot->tts_tid, GetCurrentCommandId(true),
-															   GetActiveSnapshot(), InvalidSnapshot, true, &failure, moved))));
+			 !check_lock(mgrepl_lock_result(MgDeleteTuple(t->rel, &t->local_slot->tts_tid, GetCurrentCommandId(true),
+														  GetActiveSnapshot(), &failure, moved))));
 	ExecClearTuple(t->local_slot);
 }
 

@@ -33,6 +33,7 @@
 
 #include "pg/apply/apply_int.h"
 #include "pg/commit/prepared.h"
+#include "pg/util/compat.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/value.h"
 
@@ -194,7 +195,7 @@ search_index(MgOpenTable *t, const MgRow *key, MemoryContext scratch)
 static bool
 search_table(MgOpenTable *t, const MgRow *key, MemoryContext scratch)
 {
-	TableScanDesc scan = table_beginscan(t->rel, GetActiveSnapshot(), 0, NULL);
+	TableScanDesc scan = MgBeginScan(t->rel, GetActiveSnapshot(), 0, NULL);
 	bool		found = false;
 
 	while (!found && table_scan_getnextslot(scan, ForwardScanDirection, t->local_slot))
@@ -325,7 +326,7 @@ gather(MgOpenTable *t, const MgApplyPoint *at, MemoryContext scratch)
 	n = count_wanted(t, at, content->places);
 	content->tids = MemoryContextAllocHuge(mgrepl_trx.writeset_context, n * sizeof(ItemPointerData));
 
-	scan = table_beginscan(t->rel, GetActiveSnapshot(), 0, NULL);
+	scan = MgBeginScan(t->rel, GetActiveSnapshot(), 0, NULL);
 	old = MemoryContextSwitchTo(scratch);
 	while (table_scan_getnextslot(scan, ForwardScanDirection, t->local_slot))
 	{

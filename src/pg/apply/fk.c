@@ -284,7 +284,7 @@ lock_equal_rows(MgOpenForeignKey *open, MgApplyForeignKey *fk, mg_seqno seqno, b
 		keys[i].sk_attno = open->index->rd_index->indkey.values[i];
 		fmgr_info(fk->keys[i].sk_func.fn_oid, &keys[i].sk_func);
 	}
-	scan = table_beginscan(open->rel, GetActiveSnapshot(), fk->n_keys, keys);
+	scan = MgBeginScan(open->rel, GetActiveSnapshot(), fk->n_keys, keys);
 	while (settled && table_scan_getnextslot(scan, ForwardScanDirection, row))
 	{
 		*found = true;

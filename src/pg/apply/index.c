@@ -433,7 +433,7 @@ static void
 recheck(const MgNoted *entry, MgOpenTable *t, MgOpenIndex *index)
 {
 	ItemPointerData live = entry->tid;
-	IndexFetchTableData *fetch = table_index_fetch_begin(t->rel);
+	IndexFetchTableData *fetch = MgBeginIndexFetch(t->rel);
 	bool		again = false;
 	bool		found = table_index_fetch_tuple(fetch, &live, SnapshotSelf, t->lock_slot, &again, NULL);
 	Datum		values[INDEX_MAX_KEYS];

@@ -209,7 +209,7 @@ has_same_content(MgOpenTable *t)
 static bool
 find_by_content(MgOpenTable *t)
 {
-	TableScanDesc scan = table_beginscan(t->rel, GetActiveSnapshot(), 0, NULL);
+	TableScanDesc scan = MgBeginScan(t->rel, GetActiveSnapshot(), 0, NULL);
 	MemoryContext caller = CurrentMemoryContext;
 	bool		found = false;
 
@@ -235,8 +235,7 @@ find_row(MgOpenTable *t, const LogicalRepTupleData *key, const MgApplyPoint *at)
 		index = MgPrimaryKeyIndex(t->rel);
 	decode_tuple(t, key, NULL);
 	if (OidIsValid(index) ?
-		!RelationFindReplTupleByIndex(t->rel, index, LockTupleExclusive, t->new_slot,
-									  t->local_slot) :
+		!MgLockRowByIdentity(t->rel, index, t->new_slot, t->local_slot) :
 		!find_by_content(t))
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),

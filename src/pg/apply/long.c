@@ -19,7 +19,7 @@ mgrepl_shrink_row(const MgTable *table, TupleTableSlot *row)
 		const MgColumn *column = &table->columns[i];
 
 		if (!row->tts_isnull[column->att])
-			total += column->is_plain ? VARSIZE_ANY(row->tts_values[column->att]) : column->len > 0 ? column->len : MAXALIGN(TOAST_POINTER_SIZE);
+			total += column->is_plain ? VARSIZE_ANY(DatumGetPointer(row->tts_values[column->att])) : column->len > 0 ? column->len : MAXALIGN(TOAST_POINTER_SIZE);
 	}
 	for (int i = 0; total > LONG_ROW_BYTES && i < table->n_columns; i++)
 	{

@@ -112,7 +112,7 @@ on_relcache_change(Datum arg, Oid relid)
 }
 
 static void
-on_schema_change(Datum arg, int cacheid, uint32 hash)
+on_schema_change(Datum arg, MgCacheId cacheid, uint32 hash)
 {
 	names_changed++;
 }

@@ -406,12 +406,12 @@ same_toast(TupleTableSlot *old, TupleTableSlot *new, int at)
 	Datum		a;
 	Datum		b = new->tts_values[at];
 
-	if (!VARATT_IS_EXTERNAL_ONDISK(b))
+	if (!VARATT_IS_EXTERNAL_ONDISK(DatumGetPointer(b)))
 		return false;
 	slot_getsomeattrs(old, at + 1);
 	a = old->tts_values[at];
-	return !old->tts_isnull[at] && VARATT_IS_EXTERNAL_ONDISK(a) &&
-		memcmp(DatumGetPointer(a), DatumGetPointer(b), VARSIZE_EXTERNAL(b)) == 0;
+	return !old->tts_isnull[at] && VARATT_IS_EXTERNAL_ONDISK(DatumGetPointer(a)) &&
+		memcmp(DatumGetPointer(a), DatumGetPointer(b), VARSIZE_EXTERNAL(DatumGetPointer(b))) == 0;
 }
 
 /*

@@ -25,6 +25,7 @@
 #include "core/buf.h"
 #include "pg/capture/capture.h"
 #include "pg/capture/contents.h"
+#include "pg/util/compat.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/message_kinds.h"
@@ -110,7 +111,7 @@ capture_rows(Relation rel, Snapshot snapshot, CommandId since)
 {
 	MemoryContext row_context = AllocSetContextCreate(CurrentMemoryContext, "mgrepl contents", ALLOCSET_DEFAULT_SIZES);
 	TupleTableSlot *slot = table_slot_create(rel, NULL);
-	TableScanDesc scan = table_beginscan(rel, snapshot, 0, NULL);
+	TableScanDesc scan = MgBeginScan(rel, snapshot, 0, NULL);
 
 	while (table_scan_getnextslot(scan, ForwardScanDirection, slot))
 	{

@@ -905,8 +905,8 @@ mgrepl_keys_same(Relation rel, AttrNumber attnum, TupleTableSlot *old, TupleTabl
 		return a == b;
 	/* The same out-of-line value: no need to fetch it. */
 	if (att->attlen == -1 &&
-		VARATT_IS_EXTERNAL_ONDISK(a) && VARATT_IS_EXTERNAL_ONDISK(b) &&
-		memcmp(DatumGetPointer(a), DatumGetPointer(b), VARSIZE_EXTERNAL(a)) == 0)
+		VARATT_IS_EXTERNAL_ONDISK(DatumGetPointer(a)) && VARATT_IS_EXTERNAL_ONDISK(DatumGetPointer(b)) &&
+		memcmp(DatumGetPointer(a), DatumGetPointer(b), VARSIZE_EXTERNAL(DatumGetPointer(a))) == 0)
 		return true;
 	return datum_image_eq(a, b, false, att->attlen);
 }

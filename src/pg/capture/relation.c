@@ -116,7 +116,7 @@ on_relation_invalidated(Datum arg, Oid relid)
 
 /* arg: the kind of dependency. */
 static void
-on_name_invalidated(Datum arg, int cacheid, uint32 hashvalue)
+on_name_invalidated(Datum arg, MgCacheId cacheid, uint32 hashvalue)
 {
 	invalidations++;
 	mark_dependents_stale(hashvalue == 0 ? 0 : DatumGetUInt32(arg), hashvalue);

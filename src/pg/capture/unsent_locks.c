@@ -18,6 +18,7 @@
 #include "utils/rel.h"
 
 #include "pg/capture/unsent_locks.h"
+#include "pg/util/compat.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
 

@@ -229,8 +229,7 @@ delete_entry(const MgLocalEntry *entry)
 	ItemPointerData tid = entry->tid;
 	Snapshot	snapshot = mgrepl_catalog_register_snapshot(record);
 	TM_FailureData failure;
-	TM_Result	result = heap_delete(record, &tid, GetCurrentCommandId(true) + 1, InvalidSnapshot,
-									 false, &failure, false);
+	TM_Result	result = MgHeapDeleteNoWait(record, &tid, GetCurrentCommandId(true) + 1, &failure);
 
 	UnregisterSnapshot(snapshot);
 	table_close(record, NoLock);

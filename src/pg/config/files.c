@@ -17,6 +17,7 @@
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
+#include "utils/tuplestore.h"
 
 #include "pg/config/files.h"
 #include "pg/util/compat.h"
@@ -186,18 +187,18 @@ mgrepl_config_string(const List *config, const char *name)
 	const char *value = mgrepl_config_value(config, name);
 
 	return value != NULL ? value :
-		((const struct config_string *) mgrepl_config_definition(name))->boot_val;
+		MgSettingOfType(string, mgrepl_config_definition(name))->boot_val;
 }
 
 int
 mgrepl_config_next_integer(const char *name)
 {
-	const struct config_int *setting = (struct config_int *) mgrepl_config_definition(name);
+	struct config_generic *setting = mgrepl_config_definition(name);
 	const char *value = mgrepl_config_value(mgrepl_config_read_all(), name);
 	int			number;
 
-	return value != NULL && parse_int(value, &number, setting->gen.flags, NULL) ?
-		number : setting->boot_val;
+	return value != NULL && parse_int(value, &number, setting->flags, NULL) ?
+		number : MgSettingOfType(int, setting)->boot_val;
 }
 
 /* ---- writing ---- */
@@ -247,15 +248,15 @@ mgrepl_config_alter(const char *name, const char *value)
 
 /* The check hook of DateStyle completes the value and corrects its spelling. */
 static const char *
-canonical_string(const struct config_string *setting, const char *value)
+canonical_string(struct config_generic *setting, const char *value)
 {
 	char	   *copy;
 	void	   *extra = NULL;
 
-	if (strcmp(setting->gen.name, "DateStyle") != 0)
+	if (strcmp(setting->name, "DateStyle") != 0)
 		return value;
 	copy = MgGucStrdup(value);
-	if (copy != NULL && setting->check_hook(&copy, &extra, PGC_S_FILE))
+	if (copy != NULL && MgSettingOfType(string, setting)->check_hook(&copy, &extra, PGC_S_FILE))
 		value = pstrdup(copy);
 	MgGucFree(copy);
 	MgGucFree(extra);
@@ -266,7 +267,7 @@ canonical_string(const struct config_string *setting, const char *value)
 static const char *
 canonical(struct config_generic *setting, const char *value)
 {
-	struct config_enum *options = (struct config_enum *) setting;
+	struct config_enum *options = MgSettingOfType(enum, setting);
 	bool		is_on;
 	int			number;
 
@@ -275,9 +276,9 @@ canonical(struct config_generic *setting, const char *value)
 	if (setting->vartype == PGC_INT && parse_int(value, &number, setting->flags, NULL))
 		return psprintf("%d", number);
 	if (setting->vartype == PGC_ENUM && config_enum_lookup_by_name(options, value, &number))
-		return config_enum_lookup_by_value(options, number);
+		return MgNameOfEnumValue(setting, number);
 	if (setting->vartype == PGC_STRING)
-		return canonical_string((struct config_string *) setting, value);
+		return canonical_string(setting, value);
 	return value;
 }
 

@@ -18,6 +18,7 @@
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
+#include "utils/tuplestore.h"
 
 #include "pg/config/hba_record.h"
 #include "pg/util/run_as.h"

@@ -26,6 +26,7 @@
 #include "pg/config/preload.h"
 #include "pg/config/resources.h"
 #include "pg/config/validate.h"
+#include "pg/util/compat.h"
 #include "pg/util/waits.h"
 
 #define TRIAL_MS	30000
@@ -249,7 +250,7 @@ check_slots(const Trial *trial)
 		 n_slots > 0 && pg_strcasecmp(level, "minimal") == 0))
 		return "a replication slot needs a higher level";
 	if (limit == NULL || !parse_int(limit, &room, 0, NULL))
-		room = ((struct config_int *) mgrepl_config_definition("max_replication_slots"))->boot_val;
+		room = MgSettingOfType(int, mgrepl_config_definition("max_replication_slots"))->boot_val;
 	if (is_changed(trial, "max_replication_slots") && room < n_slots)
 		return psprintf("it has %d replication slots", n_slots);
 	return NULL;

@@ -36,6 +36,7 @@
 #include "pg/cron/job.h"
 #include "pg/cron/schedule.h"
 #include "pg/node/database_map.h"
+#include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/recode.h"
 #include "pg/util/visit.h"
@@ -144,7 +145,7 @@ matching_jobs(Oid relid, const Process *process)
 	const char *database = get_database_name(process->database);
 	Relation	table = table_open(relid, AccessShareLock);
 	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
-	TableScanDesc scan = table_beginscan(table, snapshot, 0, NULL);
+	TableScanDesc scan = MgBeginScan(table, snapshot, 0, NULL);
 	TupleTableSlot *row = table_slot_create(table, NULL);
 	List	   *jobs = NIL;
 

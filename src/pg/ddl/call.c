@@ -364,14 +364,16 @@ is_common_path(GucSource source, const char *value)
 static const char *
 common_library_path(const Node *stmt)
 {
+	struct config_generic *setting;
 	struct config_string *path;
 
 	if (!mgrepl_ddl_statement_type(stmt)->loads_library)
 		return NULL;
-	path = (struct config_string *) MgFindSetting("dynamic_library_path");
-	if (is_common_path(path->gen.source, *path->variable))
+	setting = MgFindSetting("dynamic_library_path");
+	path = MgSettingOfType(string, setting);
+	if (is_common_path(setting->source, *path->variable))
 		return NULL;
-	return is_common_path(path->gen.reset_source, path->reset_val) ? path->reset_val : path->boot_val;
+	return is_common_path(setting->reset_source, path->reset_val) ? path->reset_val : path->boot_val;
 }
 
 static void
@@ -501,7 +503,7 @@ capture_said(const DdlCall *call, const char *sql)
 	mgrepl_grantors_capture(call->pstmt->utilityStmt);
 	MG_RUN_WITH_SETTINGS(0);
 	{
-		MG_RUN_ASSIGN(standard_conforming_strings, call->strings);
+		MG_RUN_ASSIGN_STRINGS(call->strings);
 		mgrepl_capture_statement(sql);
 	}
 	MG_END_RUN();

@@ -64,7 +64,7 @@ parse_message(const char *sql)
 {
 	MemoryContext caller = MemoryContextSwitchTo(MessageContext);
 
-	message.statements = mgrepl_ddl_parse_silently(sql, standard_conforming_strings);
+	message.statements = mgrepl_ddl_parse_silently(sql, MgStandardStrings);
 	MemoryContextSwitchTo(caller);
 	message.next = 0;
 	message.is_parsed = true;

@@ -33,6 +33,7 @@
 #include "pg/node/donor.h"
 #include "pg/node/error.h"
 #include "pg/submit/reservation.h"
+#include "pg/util/compat.h"
 #include "pg/util/extension.h"
 #include "pg/util/guc.h"
 #include "pg/util/run_as.h"

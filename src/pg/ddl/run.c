@@ -43,6 +43,7 @@
 #include "pg/ddl/run.h"
 #include "pg/ddl/statements.h"
 #include "pg/node/error.h"
+#include "pg/util/compat.h"
 #include "pg/writeset/ddl_inside.h"
 
 /* False if it is done already. */

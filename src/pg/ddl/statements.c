@@ -22,6 +22,7 @@
 #include "pg/ddl/prepare.h"
 #include "pg/ddl/settings.h"
 #include "pg/ddl/statements.h"
+#include "pg/util/compat.h"
 
 static const DdlStatementType statement_types[] = {
 	/* Session state */

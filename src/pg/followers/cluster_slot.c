@@ -281,7 +281,7 @@ static void
 refuse_if_streamed_here(const char *name)
 {
 	const ReplicationSlot *slot = SearchNamedReplicationSlot(name, true);
-	int			pid = slot != NULL ? slot->active_pid : 0;
+	int			pid = slot != NULL ? MgSlotActivePid(slot) : 0;
 
 	if (pid != 0 && !mgrepl_is_own_worker(pid))
 		ereport(ERROR,

@@ -132,7 +132,7 @@ mgrepl_copy_list(void)
 		strlcpy(copy->name, NameStr(slot->data.name), sizeof(copy->name));
 		copy->database = slot->data.database;
 		SpinLockAcquire(&slot->mutex);
-		copy->is_active = slot->active_pid != 0;
+		copy->is_active = MgSlotIsActive(slot);
 		copy->is_lost = MgSlotIsInvalidated(slot);
 		SpinLockRelease(&slot->mutex);
 		copies = lappend(copies, copy);

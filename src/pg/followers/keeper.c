@@ -97,8 +97,7 @@ create_copy(const MgSlotEntry *entry)
 	LogicalDecodingContext *ctx;
 
 	MgCreateLogicalSlot(entry->name, RS_EPHEMERAL);
-	ctx = CreateInitDecodingContext(entry->plugin, NIL, false, InvalidXLogRecPtr,
-									MG_LOCAL_WAL_READER, NULL, NULL, NULL);
+	ctx = MgCreateFirstDecodingContext(entry->plugin, MG_LOCAL_WAL_READER);
 	DecodingContextFindStartpoint(ctx);
 	FreeDecodingContext(ctx);
 	mgrepl_copy_write_label(&(MgCopyLabel) {entry->id, mgrepl_copy_consistent_seqno(), 0});
@@ -159,7 +158,7 @@ advance_copy(const MgSlotEntry *entry)
 		MG_RUN_WITH_SETTINGS(0);
 		{
 			/* PostgreSQL would log each start of decoding. */
-			MG_RUN_ASSIGN(log_min_messages, FATAL);
+			MG_RUN_ASSIGN(MgLogLevel, FATAL);
 			skip_confirmed(&copy->label);
 		}
 		MG_END_RUN();
@@ -180,7 +179,7 @@ mgrepl_keeper_work(void)
 	ErrorContextCallback context = {error_context_stack, name_slot, job.entry.name};
 
 	error_context_stack = &context;
-	CheckLogicalDecodingRequirements();
+	MgCheckDecodingRequirements();
 	if (job.creates)
 		create_copy(&job.entry);
 	else

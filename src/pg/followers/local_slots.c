@@ -11,6 +11,7 @@
 #include "pg/followers/copy.h"
 #include "pg/followers/local_slots.h"
 #include "pg/followers/registry.h"
+#include "pg/util/compat.h"
 
 #define LABEL_PATH	"pg_replslot/%s/mgrepl_home"
 
@@ -31,7 +32,7 @@ mgrepl_local_slot_kind(const ReplicationSlot *slot)
 
 	/* An older slot can have such a name too.  A new cluster slot is active until it is a copy. */
 	if (mgrepl_copy_find(name) == NULL &&
-		(slot->active_pid == 0 || mgrepl_local_slot_label(slot).claim != 0))
+		(!MgSlotIsActive(slot) || mgrepl_local_slot_label(slot).claim != 0))
 		return MG_SLOT_ORDINARY;
 	return mgrepl_local_slot_cluster_kind(name);
 }

@@ -9,6 +9,7 @@
 
 #include "pg/followers/copy.h"
 #include "pg/followers/publisher.h"
+#include "pg/util/compat.h"
 
 char *
 mgrepl_publisher_ask(WalReceiverConn *conn, const char *sql)
@@ -41,7 +42,7 @@ mgrepl_publisher_identify(WalReceiverConn *conn, const char *slot)
 		system = mgrepl_publisher_ask(conn, "SELECT pg_catalog.current_setting("
 									  "'mgrepl.cluster_name', true)");
 	if (system == NULL)
-		system = walrcv_identify_system(conn, &timeline);
+		system = MgIdentifySystem(conn, &timeline);
 	return psprintf("%s/%s", system,
 					mgrepl_publisher_ask(conn, "SELECT pg_catalog.current_database()"));
 }

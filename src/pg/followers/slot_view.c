@@ -53,7 +53,7 @@ state_of(const MgHome *home, const ReplicationSlot *slot)
 	/* A copy has no label while it is being created. */
 	if (entry != NULL && (copy == NULL || copy->label.bound > mgrepl_progress_confirmed(entry->id)))
 		return "incomplete";
-	return slot->active_pid != 0 ? "active" : "idle";
+	return MgSlotIsActive(slot) ? "active" : "idle";
 }
 
 /* "slot" is NULL if this node does not have it. */

@@ -180,7 +180,7 @@ has_rows(Oid relid)
 		{
 			Relation	table = table_open(lfirst_oid(cell), AccessShareLock);
 			TupleTableSlot *slot = table_slot_create(table, NULL);
-			TableScanDesc scan = table_beginscan(table, latest, 0, NULL);
+			TableScanDesc scan = MgBeginScan(table, latest, 0, NULL);
 
 			found = table_scan_getnextslot(scan, ForwardScanDirection, slot);
 			ExecDropSingleTupleTableSlot(slot);

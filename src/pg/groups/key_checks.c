@@ -21,6 +21,7 @@
 
 #include "pg/groups/map.h"
 #include "pg/groups/query.h"
+#include "pg/util/compat.h"
 
 /* It lives in the statement's memory, and so ends with it after an error. */
 typedef struct Deferral
@@ -271,7 +272,7 @@ mgrepl_key_checks_begin_query(const QueryDesc *query)
 
 	if (!mgrepl_map_has_groups() || is_sent_whole(query->plannedstmt))
 		return;
-	foreach(cell, query->plannedstmt->resultRelations)
+	foreach(cell, MgResultRelations(query->plannedstmt))
 	{
 		Oid			relid = rt_fetch(lfirst_int(cell), query->plannedstmt->rtable)->relid;
 

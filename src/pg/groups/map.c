@@ -33,6 +33,7 @@
 #include "pg/groups/remote.h"
 #include "pg/node/error.h"
 #include "pg/nontable/analyze.h"
+#include "pg/util/compat.h"
 
 #define STAGING_PREFIX		"mgrepl_new_"
 
@@ -50,7 +51,7 @@ static uint64 changes_seen = 0;
 static bool has_groups;
 
 static void
-on_server_change(Datum arg, int cache, uint32 hash)
+on_server_change(Datum arg, MgCacheId cache, uint32 hash)
 {
 	server_changes++;
 }

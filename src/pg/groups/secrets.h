@@ -12,7 +12,7 @@
 #include "nodes/plannodes.h"
 
 /*
- * For get_relation_info_hook.  Hides the statistics of user mappings, and those of a shard from
+ * For MG_RELATION_HOOK.  Hides the statistics of user mappings, and those of a shard from
  * roles that are subject to its table's row security.
  */
 extern void mgrepl_secrets_filter(PlannerInfo *root, RelOptInfo *relation);

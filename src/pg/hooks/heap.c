@@ -25,7 +25,7 @@
 #include "pg/writeset/cost.h"
 
 static void
-insert_row(Relation rel, TupleTableSlot *row, CommandId command, int options,
+insert_row(Relation rel, TupleTableSlot *row, CommandId command, MgInsertOptions options,
 		   struct BulkInsertStateData *bulk)
 {
 	MgRowLocks	locks;
@@ -38,8 +38,8 @@ insert_row(Relation rel, TupleTableSlot *row, CommandId command, int options,
 }
 
 static void
-insert_rows(Relation rel, TupleTableSlot **rows, int n, CommandId command, int options,
-			struct BulkInsertStateData *bulk)
+insert_rows(Relation rel, TupleTableSlot **rows, int n, CommandId command,
+			MgInsertOptions options, struct BulkInsertStateData *bulk)
 {
 	MgRowLocks	locks;
 
@@ -51,7 +51,7 @@ insert_rows(Relation rel, TupleTableSlot **rows, int n, CommandId command, int o
 }
 
 static void
-insert_speculative(Relation rel, TupleTableSlot *row, CommandId command, int options,
+insert_speculative(Relation rel, TupleTableSlot *row, CommandId command, MgInsertOptions options,
 				   struct BulkInsertStateData *bulk, uint32 token)
 {
 	MgRowLocks	locks;
@@ -74,9 +74,8 @@ complete_speculative(Relation rel, TupleTableSlot *row, uint32 token, bool succe
 }
 
 static TM_Result
-update_row(Relation rel, ItemPointer tid, TupleTableSlot *row, CommandId command, Snapshot snapshot,
-		   Snapshot crosscheck, bool wait, TM_FailureData *failure, LockTupleMode *mode,
-		   MgUpdateIndexes *indexes)
+update_row(Relation rel, ItemPointer tid, TupleTableSlot *row, MG_UPDATE_PARAMETERS,
+		   LockTupleMode *mode, MgUpdateIndexes *indexes)
 {
 	MgRowLocks	locks;
 	TM_Result	result;
@@ -84,8 +83,7 @@ update_row(Relation rel, ItemPointer tid, TupleTableSlot *row, CommandId command
 	mgrepl_cost_note_rows(rel, 1);
 	mgrepl_row_locks_before_change(&locks, rel, tid, row);
 	mgrepl_takeover_enter(rel);
-	result = mgrepl_heap.tuple_update(rel, tid, row, command, snapshot, crosscheck, wait, failure,
-									  mode, indexes);
+	result = mgrepl_heap.tuple_update(rel, tid, row, MG_UPDATE_ARGUMENTS, mode, indexes);
 	if (result == TM_Ok)
 		mgrepl_unsent_row_sent(rel, tid, *mode);
 	mgrepl_row_locks_after_write(&locks, result);
@@ -93,8 +91,7 @@ update_row(Relation rel, ItemPointer tid, TupleTableSlot *row, CommandId command
 }
 
 static TM_Result
-delete_row(Relation rel, ItemPointer tid, CommandId command, Snapshot snapshot, Snapshot crosscheck,
-		   bool wait, TM_FailureData *failure, bool changes_partition)
+delete_row(Relation rel, ItemPointer tid, MG_DELETE_PARAMETERS)
 {
 	MgRowLocks	locks;
 	TM_Result	result;
@@ -102,8 +99,7 @@ delete_row(Relation rel, ItemPointer tid, CommandId command, Snapshot snapshot, 
 	mgrepl_cost_note_rows(rel, 1);
 	mgrepl_row_locks_before_change(&locks, rel, tid, NULL);
 	mgrepl_takeover_enter(rel);
-	result = mgrepl_heap.tuple_delete(rel, tid, command, snapshot, crosscheck, wait, failure,
-									  changes_partition);
+	result = mgrepl_heap.tuple_delete(rel, tid, MG_DELETE_ARGUMENTS);
 	if (result == TM_Ok)
 		mgrepl_unsent_row_sent(rel, tid, LockTupleExclusive);
 	mgrepl_row_locks_after_write(&locks, result);

@@ -15,6 +15,7 @@
 #include "executor/executor.h"
 #include "fmgr.h"
 #include "miscadmin.h"
+#include "optimizer/pathnode.h"
 #include "optimizer/plancat.h"
 #include "optimizer/planner.h"
 #include "parser/analyze.h"
@@ -98,7 +99,7 @@ static shmem_startup_hook_type prev_shmem_startup = NULL;
 static ClientAuthentication_hook_type prev_client_authentication = NULL;
 static post_parse_analyze_hook_type prev_post_parse_analyze = NULL;
 static planner_hook_type prev_planner = NULL;
-static get_relation_info_hook_type prev_get_relation_info = NULL;
+static MgRelationHook prev_relation_hook = NULL;
 static create_upper_paths_hook_type prev_create_upper_paths = NULL;
 static ProcessUtility_hook_type prev_process_utility = NULL;
 static ExecutorStart_hook_type prev_executor_start = NULL;
@@ -158,7 +159,7 @@ on_client_authentication(Port *port, int status)
 }
 
 static void
-on_post_parse_analyze(ParseState *pstate, Query *query, JumbleState *jstate)
+on_post_parse_analyze(ParseState *pstate, Query *query, MgJumbleState *jstate)
 {
 	mgrepl_cron_before_statement(pstate, query);
 	mgrepl_restored_dump_filter_insert(pstate, query);
@@ -168,6 +169,7 @@ on_post_parse_analyze(ParseState *pstate, Query *query, JumbleState *jstate)
 
 typedef struct PlannerCall
 {
+	MgNextPlanner next;
 	Query	   *query;
 	const char *text;
 	int			options;
@@ -180,12 +182,12 @@ run_next_planner(void *arg)
 {
 	PlannerCall *call = arg;
 
-	call->result = mgrepl_groups_plan(prev_planner != NULL ? prev_planner : standard_planner,
-									  call->query, call->text, call->options, call->params);
+	call->result = mgrepl_groups_plan(call->next, call->query, call->text, call->options,
+									  call->params);
 }
 
 static PlannedStmt *
-on_planner(Query *query, const char *text, int options, ParamListInfo params)
+on_planner(MG_PLANNER_PARAMETERS)
 {
 	Oid			dumped_table = mgrepl_dump_copied_table(query);
 	PlannerCall call = {.text = text,.options = options,.params = params};
@@ -200,6 +202,7 @@ on_planner(Query *query, const char *text, int options, ParamListInfo params)
 	mgrepl_barrier_before_query();
 	mgrepl_export_before_plan(query, text);
 
+	call.next = MG_NEXT_PLANNER(prev_planner != NULL ? prev_planner : standard_planner);
 	call.query = query;
 	if (OidIsValid(dumped_table))
 		mgrepl_as_owner(dumped_table, run_next_planner, &call);
@@ -209,11 +212,11 @@ on_planner(Query *query, const char *text, int options, ParamListInfo params)
 }
 
 static void
-on_get_relation_info(PlannerInfo *root, Oid relid, bool is_parent, RelOptInfo *relation)
+on_planned_relation(MG_RELATION_PARAMETERS)
 {
 	mgrepl_secrets_filter(root, relation);
-	if (prev_get_relation_info != NULL)
-		prev_get_relation_info(root, relid, is_parent, relation);
+	if (prev_relation_hook != NULL)
+		prev_relation_hook(MG_RELATION_ARGUMENTS);
 }
 
 static void
@@ -245,7 +248,7 @@ on_executor_start(QueryDesc *query, int flags)
 		mgrepl_barrier_before_query();
 		mgrepl_snapshot_obey_tag(query);
 		mgrepl_serializable_begin();
-		if (query->plannedstmt->resultRelations != NIL)
+		if (MgHasResultRelations(query->plannedstmt))
 		{
 			mgrepl_transfer_role_check_write();
 			mgrepl_reads_check_results(query->plannedstmt);
@@ -267,7 +270,7 @@ on_executor_start(QueryDesc *query, int flags)
 		mgrepl_snapshot_open(query->estate);
 	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
 		mgrepl_serializable_query(query);
-	if (query->plannedstmt->resultRelations != NIL)
+	if (MgHasResultRelations(query->plannedstmt))
 		mgrepl_key_checks_begin_query(query);
 	if (query->plannedstmt->rowMarks != NIL)
 	{
@@ -645,8 +648,8 @@ mgrepl_hooks_install(ClientAuthentication_hook_type prepare_database)
 	post_parse_analyze_hook = on_post_parse_analyze;
 	prev_planner = planner_hook;
 	planner_hook = on_planner;
-	prev_get_relation_info = get_relation_info_hook;
-	get_relation_info_hook = on_get_relation_info;
+	prev_relation_hook = MG_RELATION_HOOK;
+	MG_RELATION_HOOK = on_planned_relation;
 	prev_create_upper_paths = create_upper_paths_hook;
 	create_upper_paths_hook = on_create_upper_paths;
 	prev_executor_run = ExecutorRun_hook;

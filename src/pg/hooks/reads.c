@@ -91,7 +91,7 @@ mgrepl_reads_check_results(const PlannedStmt *plan)
 {
 	ListCell   *cell;
 
-	foreach(cell, plan->resultRelations)
+	foreach(cell, MgResultRelations(plan))
 	{
 		RangeTblEntry *rte = rt_fetch(lfirst_int(cell), plan->rtable);
 

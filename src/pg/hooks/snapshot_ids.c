@@ -12,6 +12,7 @@
 #include "pg/patch/builtins.h"
 #include "pg/patch/snapshots.h"
 #include "pg/sst/dump_databases.h"
+#include "pg/util/compat.h"
 #include "pg/util/guc.h"
 
 static bool

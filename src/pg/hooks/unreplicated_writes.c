@@ -12,6 +12,7 @@
 #include "miscadmin.h"
 #include "parser/parsetree.h"
 #include "tcop/utility.h"
+#include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
 #include "pg/catalog/ddl_tree.h"
@@ -21,6 +22,7 @@
 #include "pg/node/error.h"
 #include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
+#include "pg/util/compat.h"
 #include "pg/util/guc.h"
 
 static bool has_warned = false;
@@ -68,7 +70,7 @@ mgrepl_unreplicated_before_plan(const PlannedStmt *plan)
 
 	if (!should_warn())
 		return;
-	foreach(cell, plan->resultRelations)
+	foreach(cell, MgResultRelations(plan))
 		if (!has_warned && is_permanent_table(rt_fetch(lfirst_int(cell), plan->rtable)->relid))
 			warn();
 }

@@ -6,6 +6,7 @@
 #include "funcapi.h"
 #include "storage/lwlock.h"
 #include "utils/builtins.h"
+#include "utils/tuplestore.h"
 
 #include "host/log/home.h"
 #include "host/os/statefile.h"

@@ -29,6 +29,7 @@
 
 #include "pg/lock/order_by.h"
 #include "pg/patch/plan_nodes.h"
+#include "pg/util/compat.h"
 
 /* The further rows of a subquery share the last rank, because ranks are kept in memory. */
 #define RANKED_ROWS_MAX		100000

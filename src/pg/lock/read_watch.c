@@ -23,6 +23,7 @@
 #include "pg/lock/read_probe.h"
 #include "pg/lock/read_watch.h"
 #include "pg/patch/plan_nodes.h"
+#include "pg/util/compat.h"
 
 /* A wrapped node.  It lives in the memory of its query. */
 typedef struct Watch
@@ -305,8 +306,7 @@ mgrepl_read_watch(QueryDesc *query, MgReadWhen when, bool by_key)
 			mgrepl_read_set_add_whole(table, when);
 
 		/* A write checks unique and exclusion constraints. */
-		else if (IsSubTransaction() &&
-				 list_member_int(plan->resultRelations, foreach_current_index(cell) + 1))
+		else if (IsSubTransaction() && MgIsResultRelation(plan, foreach_current_index(cell) + 1))
 			mgrepl_read_set_add_whole(table, MG_READ_IF_ABORTED);
 	}
 }

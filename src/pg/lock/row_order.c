@@ -30,6 +30,7 @@
 #include "pg/lock/row_sort.h"
 #include "pg/patch/plan_nodes.h"
 #include "pg/shortcut/analysis.h"
+#include "pg/util/compat.h"
 
 typedef struct Order
 {
@@ -385,7 +386,7 @@ mgrepl_row_order_watch(QueryDesc *query)
 {
 	MemoryContext caller;
 
-	if (query->plannedstmt->resultRelations == NIL &&
+	if (!MgHasResultRelations(query->plannedstmt) &&
 		(query->plannedstmt->rowMarks == NIL || mgrepl_locks_is_foreign_key_check(query)))
 		return;
 	caller = MemoryContextSwitchTo(query->estate->es_query_cxt);

@@ -20,6 +20,7 @@
 
 #include "pg/capture/relation.h"
 #include "pg/lock/row_sort.h"
+#include "pg/util/compat.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/value.h"
 
@@ -151,6 +152,7 @@ mgrepl_row_sort_create(PlanState *consumer, const MgOrderBy *order_by)
 		add_sort_column(sort, desc, getBaseType(sort->key[i]->atttypid),
 						sort->key[i]->attcollation);
 	add_sort_column(sort, desc, INT8OID, InvalidOid);
+	MgFinishTupleDesc(desc);
 	sort->in = ExecInitExtraTupleSlot(sort->estate, desc, &TTSOpsVirtual);
 	sort->out = ExecInitExtraTupleSlot(sort->estate, desc, &TTSOpsMinimalTuple);
 	return sort;

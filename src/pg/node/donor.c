@@ -36,6 +36,7 @@
 #include "utils/json.h"
 #include "utils/jsonb.h"
 #include "utils/timestamp.h"
+#include "utils/tuplestore.h"
 
 #include "pg/condition/gate.h"
 #include "pg/node/damage.h"

@@ -6,6 +6,7 @@
 #include "access/xact.h"
 #include "commands/dbcommands.h"
 #include "miscadmin.h"
+#include "utils/lsyscache.h"
 #include "utils/resowner.h"
 
 #include "pg/node/database_map.h"

@@ -31,6 +31,7 @@
 #include "pg/node/xact_status.h"
 #include "pg/node/xids.h"
 #include "pg/patch/builtins.h"
+#include "pg/util/compat.h"
 #include "pg/util/run_as.h"
 
 /* The WAL writer is a megabyte behind at most, and each number that was used takes more than 32 bytes of it. */
@@ -69,7 +70,7 @@ skip_lost_numbers(uint64 count)
 	MG_RUN_WITH_SETTINGS(0);
 	{
 		/* Near the limit, PostgreSQL would log a warning for each XID. */
-		MG_RUN_ASSIGN(log_min_messages, Max(log_min_messages, ERROR));
+		MG_RUN_ASSIGN(MgLogLevel, Max(MgLogLevel, ERROR));
 		record.xtop = GetTopTransactionId();
 		for (uint64 n = 0; n < Min(count, (uint64) available); n += lengthof(numbers))
 		{

@@ -58,8 +58,8 @@ mgrepl_analyze_shmem_init(void)
 {
 	HASHCTL		info = {.keysize = offsetof(MgAnalysis, target),.entrysize = sizeof(MgAnalysis)};
 
-	queue = ShmemInitHash("mgrepl analyze", QUEUE_MAX, QUEUE_MAX, &info,
-						  HASH_ELEM | HASH_BLOBS | HASH_FIXED_SIZE);
+	queue = MgShmemInitHash("mgrepl analyze", QUEUE_MAX, &info,
+							HASH_ELEM | HASH_BLOBS | HASH_FIXED_SIZE);
 }
 
 bool

@@ -56,10 +56,12 @@ mgrepl_guc_override(const char *name, int value)
 		check_override_0, check_override_1, check_override_2, check_override_3,
 		check_override_4, check_override_5, check_override_6, check_override_7
 	};
-	struct config_int *setting = (struct config_int *) MgFindSetting(name);
+	struct config_generic *record = MgFindSetting(name);
+	struct config_int *setting;
 	int			i = 0;
 
-	MG_ASSERT(setting != NULL && setting->gen.vartype == PGC_INT);
+	MG_ASSERT(record != NULL && record->vartype == PGC_INT);
+	setting = MgSettingOfType(int, record);
 	while (i < lengthof(overrides) && overrides[i].setting != NULL &&
 		   overrides[i].setting != setting)
 		i++;
@@ -83,7 +85,8 @@ mgrepl_guc_override(const char *name, int value)
  * hook, which can keep a message out of the log.  SHOW and SET know the setting's
  * value only.
  */
-static int	log_level_set = WARNING;	/* the value of log_min_messages */
+static int	log_levels_set[MG_N_LOG_LEVELS];	/* the value of log_min_messages */
+static GucStringAssignHook next_assign_log_levels = NULL;
 
 static bool
 is_above_errors(int level)
@@ -91,34 +94,64 @@ is_above_errors(int level)
 	return level > ERROR || level == LOG;
 }
 
+/* Saves the levels that PostgreSQL has just been given, and lowers them to ERROR. */
+static void
+limit_log_levels(void)
+{
+	for (int i = 0; i < MG_N_LOG_LEVELS; i++)
+	{
+		log_levels_set[i] = MgLogLevels[i];
+		if (is_above_errors(log_levels_set[i]))
+			MgLogLevels[i] = ERROR;
+	}
+}
+
+/* Before PostgreSQL 19, the setting is one level. */
 static void
 assign_log_level(int level, void *extra)
 {
-	log_min_messages = is_above_errors(level) ? ERROR : level;
+	MgLogLevel = level;
+	limit_log_levels();
+}
+
+/* Since PostgreSQL 19, it is a list with a level for each type of process. */
+static void
+assign_log_levels(const char *list, void *extra)
+{
+	next_assign_log_levels(list, extra);
+	limit_log_levels();
 }
 
 bool
 mgrepl_log_level_includes(int elevel)
 {
-	if (!is_above_errors(log_level_set))
+	int			level = log_levels_set[MG_OWN_LOG_LEVEL];
+
+	if (!is_above_errors(level))
 		return true;			/* PostgreSQL has decided that */
 	if (elevel == LOG || elevel == LOG_SERVER_ONLY)
-		return log_level_set == LOG;
-	return elevel >= (log_level_set == LOG ? FATAL : log_level_set);
+		return level == LOG;
+	return elevel >= (level == LOG ? FATAL : level);
 }
 
 void
 mgrepl_log_level_install(void)
 {
-	struct config_enum *setting = (struct config_enum *) MgFindSetting("log_min_messages");
+	struct config_generic *setting = MgFindSetting("log_min_messages");
 
-	if (setting == NULL || setting->gen.vartype != PGC_ENUM ||
-		setting->variable != &log_min_messages)
+	if (setting == NULL || setting->vartype != MG_LOG_LEVEL_TYPE || !MgSetsLogLevels(setting))
 		elog(FATAL, "mgrepl: unexpected definition of parameter log_min_messages");
-	log_level_set = log_min_messages;
-	setting->variable = &log_level_set;
-	setting->assign_hook = assign_log_level;
-	assign_log_level(log_level_set, NULL);
+	if (setting->vartype == PGC_ENUM)
+	{
+		MgSettingOfType(enum, setting)->variable = log_levels_set;
+		MgSettingOfType(enum, setting)->assign_hook = assign_log_level;
+	}
+	else
+	{
+		next_assign_log_levels = MgSettingOfType(string, setting)->assign_hook;
+		MgSettingOfType(string, setting)->assign_hook = assign_log_levels;
+	}
+	limit_log_levels();
 }
 
 /* ---- in_hot_standby ---- */
@@ -166,10 +199,10 @@ mgrepl_guc_report_standby(bool (*when) (void))
 	if (standby != NULL && standby->vartype == PGC_BOOL && default_read_only == NULL &&
 		!mgrepl_patch_is_disabled(MG_PATCH_GUC_RECORDS))
 	{
-		next_show_standby = ((struct config_bool *) standby)->show_hook;
-		((struct config_bool *) standby)->show_hook = show_standby;
+		next_show_standby = MgSettingOfType(bool, standby)->show_hook;
+		MgSettingOfType(bool, standby)->show_hook = show_standby;
 		default_read_only = MgFindSetting("default_transaction_read_only");
-		((struct config_bool *) default_read_only)->show_hook = show_default_read_only;
-		((struct config_bool *) MgFindSetting("transaction_read_only"))->show_hook = show_read_only;
+		MgSettingOfType(bool, default_read_only)->show_hook = show_default_read_only;
+		MgSettingOfType(bool, MgFindSetting("transaction_read_only"))->show_hook = show_read_only;
 	}
 }

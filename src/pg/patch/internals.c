@@ -177,7 +177,7 @@ check_texts(void)
 }
 
 /* Returns the record of a parameter that mgrepl reads or modifies directly. */
-static void *
+static struct config_generic *
 require_setting(const char *name, enum config_type type)
 {
 	struct config_generic *setting = MgFindSetting(name);
@@ -198,15 +198,14 @@ require_layout(bool as_expected, const char *what)
 static void
 check_settings(void)
 {
-	struct config_enum *level = require_setting("log_min_messages", PGC_ENUM);
-	struct config_string *path = require_setting("dynamic_library_path", PGC_STRING);
-	struct config_int *prepared = require_setting("max_prepared_transactions", PGC_INT);
+	struct config_generic *level = require_setting("log_min_messages", MG_LOG_LEVEL_TYPE);
+	struct config_generic *path = require_setting("dynamic_library_path", PGC_STRING);
+	struct config_generic *prepared = require_setting("max_prepared_transactions", PGC_INT);
 
-	require_layout(level->variable == &log_min_messages && level->assign_hook == NULL,
-				   "record of parameter \"log_min_messages\"");
-	require_layout(path->variable == &Dynamic_library_path,
+	require_layout(MgSetsLogLevels(level), "record of parameter \"log_min_messages\"");
+	require_layout(MgSettingOfType(string, path)->variable == &Dynamic_library_path,
 				   "record of parameter \"dynamic_library_path\"");
-	require_layout(prepared->variable == &max_prepared_xacts,
+	require_layout(MgSettingOfType(int, prepared)->variable == &max_prepared_xacts,
 				   "record of parameter \"max_prepared_transactions\"");
 	(void) require_setting("in_hot_standby", PGC_BOOL);
 	(void) require_setting("transaction_read_only", PGC_BOOL);
@@ -236,12 +235,14 @@ require_option(const char *option, bool server_has, bool library_has)
 static void
 check_build_options(void)
 {
-	struct config_bool *assertions = require_setting("debug_assertions", PGC_BOOL);
-	struct config_enum *compression = require_setting("default_toast_compression", PGC_ENUM);
+	struct config_generic *assertions = require_setting("debug_assertions", PGC_BOOL);
+	struct config_generic *compression = require_setting("default_toast_compression", PGC_ENUM);
 	int			method;
 
-	require_option("--enable-cassert", *assertions->variable, BUILT_WITH_ASSERTIONS);
-	require_option("--with-lz4", config_enum_lookup_by_name(compression, "lz4", &method),
+	require_option("--enable-cassert", *MgSettingOfType(bool, assertions)->variable,
+				   BUILT_WITH_ASSERTIONS);
+	require_option("--with-lz4",
+				   config_enum_lookup_by_name(MgSettingOfType(enum, compression), "lz4", &method),
 				   BUILT_WITH_LZ4);
 }
 

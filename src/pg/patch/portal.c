@@ -12,6 +12,7 @@
 #include "tcop/pquery.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
+#include "utils/tuplestore.h"
 
 #include "pg/patch/patches.h"
 #include "pg/patch/portal.h"

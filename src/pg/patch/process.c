@@ -16,6 +16,7 @@
 
 #include "pg/patch/patches.h"
 #include "pg/patch/process.h"
+#include "pg/util/compat.h"
 #include "pg/util/waits.h"
 
 #define FORCE_AFTER_MS	500
@@ -45,7 +46,7 @@ handle_cancel(SIGNAL_ARGS)
 	for (int i = 0; i < n_cancel_filters; i++)
 		if (cancel_filters[i] ())
 			return;
-	StatementCancelHandler(postgres_signal_arg);
+	StatementCancelHandler(MG_SIGNAL_ARGUMENTS);
 }
 
 void

@@ -16,6 +16,7 @@
 
 #include "pg/patch/patches.h"
 #include "pg/patch/relation_locks.h"
+#include "pg/util/compat.h"
 
 /* The first fields of HTAB, which is private to dynahash.c */
 typedef struct HashHead
@@ -25,7 +26,7 @@ typedef struct HashHead
 	HashValueFunc hash;
 	HashCompareFunc match;
 	HashCopyFunc keycopy;
-	HashAllocFunc alloc;
+	MgHashAllocator allocator;
 	MemoryContext context;
 	char	   *name;			/* follows the HTAB, and identifies its memory context */
 } HashHead;

@@ -27,6 +27,7 @@
 #include "pg/patch/role_order.h"
 #include "pg/self_test/probe.h"
 #include "pg/util/compat.h"
+#include "pg/util/run_as.h"
 
 #define BAD_CONSTANT_SQL	"SELECT 'x'::int"
 
@@ -142,8 +143,11 @@ grantor_among(Oid first, Oid second)
 	PG_TRY();
 	{
 		mgrepl_role_order_begin(list_make2_oid(first, second));
-		select_best_grantor(ROLE_PG_MONITOR, ACL_SELECT, acl, BOOTSTRAP_SUPERUSERID, &grantor,
-							&options);
+		MG_RUN_AS(ROLE_PG_MONITOR, MG_RUN_RESTRICTED);
+		{
+			MgSelectBestGrantor(ACL_SELECT, acl, BOOTSTRAP_SUPERUSERID, &grantor, &options);
+		}
+		MG_END_RUN();
 	}
 	PG_FINALLY();
 	{

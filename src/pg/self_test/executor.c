@@ -258,7 +258,7 @@ start_upsert(QueryDesc *query, int flags)
 }
 
 static void
-insert_widened(Relation rel, TupleTableSlot *row, CommandId command, int options,
+insert_widened(Relation rel, TupleTableSlot *row, CommandId command, MgInsertOptions options,
 			   struct BulkInsertStateData *bulk, uint32 token)
 {
 	MG_PROBE_EXPECT(upsert.target != NULL, "an INSERT bypassed the function of its plan node");

@@ -9,6 +9,7 @@
 #include "utils/snapmgr.h"
 
 #include "pg/self_test/probe.h"
+#include "pg/util/compat.h"
 
 void
 mgrepl_probe_skip(const char *reason)
@@ -115,7 +116,7 @@ mgrepl_probe_plan(const char *sql)
 	RawStmt    *raw = linitial_node(RawStmt, pg_parse_query(sql));
 	List	   *queries = pg_analyze_and_rewrite_fixedparams(raw, sql, NULL, 0, NULL);
 
-	return pg_plan_query(linitial_node(Query, queries), sql, 0, NULL);
+	return MgPlanQuery(linitial_node(Query, queries), sql, 0, NULL);
 }
 
 Oid

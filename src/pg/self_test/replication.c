@@ -35,11 +35,10 @@ mgrepl_probe_decoding(void)
 	if (GetConfigOption("output_plugin_libraries", true, false) != NULL)
 		mgrepl_session_override("output_plugin_libraries", "pgoutput");
 	MgCreateLogicalSlot(name, RS_TEMPORARY);
-	created = CreateInitDecodingContext("pgoutput", NIL, false, InvalidXLogRecPtr,
-										XL_ROUTINE(.page_read = read_local_xlog_page,
-												   .segment_open = wal_segment_open,
-												   .segment_close = wal_segment_close),
-										NULL, NULL, NULL);
+	created = MgCreateFirstDecodingContext("pgoutput",
+										   XL_ROUTINE(.page_read = read_local_xlog_page,
+													  .segment_open = wal_segment_open,
+													  .segment_close = wal_segment_close));
 	MG_PROBE_EXPECT(mgrepl_decoding_take_context() == created,
 					"another decoding context was found");
 	FreeDecodingContext(created);

@@ -19,6 +19,7 @@
 #include "pg/patch/wal_writer.h"
 #include "pg/self_test/probe.h"
 #include "pg/submit/wait.h"
+#include "pg/util/compat.h"
 
 /* The next callback does its work.  Callbacks cannot be removed. */
 static bool is_armed = false;
@@ -94,7 +95,7 @@ mgrepl_probe_commit_restart(void)
 }
 
 static void
-roll_back_when_idle(Datum arg, int cache, uint32 hash)
+roll_back_when_idle(Datum arg, MgCacheId cache, uint32 hash)
 {
 	if (!is_armed)
 		return;

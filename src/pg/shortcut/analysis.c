@@ -32,6 +32,7 @@
 #include "pg/shortcut/analysis.h"
 #include "pg/shortcut/bounds.h"
 #include "pg/util/compat.h"
+#include "pg/util/partition_key.h"
 #include "pg/writeset/key_hash.h"
 
 #define ANY_TRIGGER_EVENT	(TRIGGER_TYPE_INSERT | TRIGGER_TYPE_UPDATE | TRIGGER_TYPE_DELETE)
@@ -524,10 +525,10 @@ add_conflicting_rows(Analysis *analysis, const ModifyTable *plan, Relation rel, 
 
 /* Returns the trigger events that the command can cause. */
 static int
-events_of(const ModifyTable *plan)
+events_of(const Analysis *analysis, const ModifyTable *plan)
 {
 	if (plan->operation == CMD_MERGE || plan->onConflictAction != ONCONFLICT_NONE ||
-		plan->partColsUpdated)
+		mgrepl_updates_partition_key(analysis->statement, plan))
 		return ANY_TRIGGER_EVENT;
 	return plan->operation == CMD_INSERT ? TRIGGER_TYPE_INSERT :
 		plan->operation == CMD_UPDATE ? TRIGGER_TYPE_UPDATE : TRIGGER_TYPE_DELETE;
@@ -569,11 +570,11 @@ examine_target(Analysis *analysis, const ModifyTable *plan, int nth, Relation re
 
 	if (rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE)
 		return add_traits(analysis,
-						  traits_of_routing(plan) | traits_of_triggers(rel, events_of(plan), true));
+						  traits_of_routing(plan) | traits_of_triggers(rel, events_of(analysis, plan), true));
 	if (examine_storage(analysis, rel, plan->operation != CMD_DELETE))
 		return true;
 	sets_key = may_set_key(plan, nth, rel);
-	return add_traits(analysis, traits_of_triggers(rel, events_of(plan), sets_key)) ||
+	return add_traits(analysis, traits_of_triggers(rel, events_of(analysis, plan), sets_key)) ||
 		(analysis->regions != NULL && !add_conflicting_rows(analysis, plan, rel, sets_key) &&
 		 add_traits(analysis, MG_TRAIT_NO_REGION));
 }
@@ -588,9 +589,9 @@ traits_of_parent(const Analysis *analysis, const ModifyTable *plan)
 	if (plan->rootRelation == 0)
 		return 0;
 	parent = open_table(analysis, plan->rootRelation);
-	traits = traits_of_triggers(parent, events_of(plan), plan->operation != CMD_UPDATE);
+	traits = traits_of_triggers(parent, events_of(analysis, plan), plan->operation != CMD_UPDATE);
 	if (parent->rd_rel->relkind == RELKIND_PARTITIONED_TABLE &&
-		(plan->operation == CMD_MERGE || plan->partColsUpdated))
+		(plan->operation == CMD_MERGE || mgrepl_updates_partition_key(analysis->statement, plan)))
 		traits |= traits_of_routing(plan);
 	table_close(parent, NoLock);
 	return traits;

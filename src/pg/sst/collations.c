@@ -155,7 +155,7 @@ scan_partition(Oid relid)
 	EState	   *estate = CreateExecutorState();
 	ResultRelInfo *info = makeNode(ResultRelInfo);
 	TupleTableSlot *row = table_slot_create(table, NULL);
-	TableScanDesc scan = table_beginscan(table, GetActiveSnapshot(), 0, NULL);
+	TableScanDesc scan = MgBeginScan(table, GetActiveSnapshot(), 0, NULL);
 
 	InitResultRelInfo(info, table, 0, NULL, 0);
 	while (table_scan_getnextslot(scan, ForwardScanDirection, row))

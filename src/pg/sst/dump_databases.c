@@ -26,6 +26,7 @@
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
@@ -40,6 +41,7 @@
 #include "pg/sst/dump.h"
 #include "pg/sst/dump_databases.h"
 #include "pg/sst/sst.h"
+#include "pg/util/compat.h"
 #include "pg/util/run_as.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_dump_number_database);
@@ -133,7 +135,7 @@ require_unchanged(Snapshot snapshot)
 	for (const Catalog *catalog = catalogs; catalog < catalogs + lengthof(catalogs); catalog++)
 	{
 		Relation	rel = table_open(catalog->relid, AccessShareLock);
-		TableScanDesc scan = table_beginscan(rel, snapshot, 0, NULL);
+		TableScanDesc scan = MgBeginScan(rel, snapshot, 0, NULL);
 		TupleTableSlot *row = table_slot_create(rel, NULL);
 
 		while (table_scan_getnextslot(scan, ForwardScanDirection, row))

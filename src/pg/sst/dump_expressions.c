@@ -34,6 +34,7 @@
 #include "pg/sst/dump_expressions.h"
 #include "pg/sst/dump_operators.h"
 #include "pg/sst/sst.h"
+#include "pg/util/compat.h"
 #include "pg/util/guc.h"
 
 /*

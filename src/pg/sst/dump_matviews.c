@@ -41,7 +41,7 @@ copy_rows(void *arg)
 	ResultRelInfo *target = makeNode(ResultRelInfo);
 	TupleTableSlot *source = table_slot_create(table, &estate->es_tupleTable);
 	TupleTableSlot *row = table_slot_create(view, &estate->es_tupleTable);
-	TableScanDesc scan = table_beginscan(table, GetActiveSnapshot(), 0, NULL);
+	TableScanDesc scan = MgBeginScan(table, GetActiveSnapshot(), 0, NULL);
 	FmgrInfo	input;
 
 	fmgr_info_cxt(F_RECORD_IN, &input, estate->es_query_cxt);

@@ -10,6 +10,7 @@
 
 #include "commands/dbcommands.h"
 #include "storage/fd.h"
+#include "utils/lsyscache.h"
 
 #include "core/address.h"
 #include "core/saved_state.h"

@@ -134,7 +134,7 @@ mgrepl_acting_path_for_owner(Relation table, const List *functions)
 
 /* PostgreSQL makes the list anew when it hears of a role. */
 static void
-forget_path(Datum arg, int cache, uint32 hash)
+forget_path(Datum arg, MgCacheId cache, uint32 hash)
 {
 	CallSyscacheCallbacks(AUTHOID, hash);
 }

@@ -211,8 +211,8 @@ execute_statement(void *arg)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot write to table \"%s\" because it has rules",
 						get_rel_name(statement->relation))));
-	plan = pg_plan_query(linitial(queries), statement->sql, CURSOR_OPT_PARALLEL_OK,
-						 statement->parameters);
+	plan = MgPlanQuery(linitial(queries), statement->sql, CURSOR_OPT_PARALLEL_OK,
+					   statement->parameters);
 	waive_privileges(plan, statement->relation);
 	query = CreateQueryDesc(plan, statement->sql, GetActiveSnapshot(), InvalidSnapshot,
 							statement->dest, statement->parameters, NULL, 0);

@@ -1,5 +1,5 @@
 /*
- * pg/util/compat.h - the only place that knows PostgreSQL's version: 15 to 18.
+ * pg/util/compat.h - the only place that knows PostgreSQL's version: 15 to 19.
  */
 #ifndef MGREPL_COMPAT_H
 #define MGREPL_COMPAT_H
@@ -14,8 +14,8 @@
 #define MG_PG_MINOR (PG_VERSION_NUM % 10000)
 
 /* mgrepl depends on PostgreSQL's internals.  Run test/versions before raising the upper limit. */
-#if PG_VERSION_NUM < 150000 || PG_VERSION_NUM >= 190000
-#error "mgrepl supports only PostgreSQL 15 to 18"
+#if PG_VERSION_NUM < 150000 || PG_VERSION_NUM >= 200000
+#error "mgrepl supports only PostgreSQL 15 to 19"
 #endif
 
 /* The oldest minor release that has all functions which mgrepl calls; see late_symbols.h. */
@@ -151,10 +151,16 @@ MgCopyCancelSecret(char *to)
 
 #if PG_VERSION_NUM >= 180000
 #define MgPrimaryKeyIndex(rel)	RelationGetPrimaryKeyIndex((rel), false)
+#else
+#define MgPrimaryKeyIndex(rel)	RelationGetPrimaryKeyIndex(rel)
+#endif
+#if PG_VERSION_NUM >= 190000
+#define MgIndexBeginScan(rel, index, snapshot, n_keys) \
+	index_beginscan((rel), (index), (snapshot), NULL, (n_keys), 0, SO_NONE)
+#elif PG_VERSION_NUM >= 180000
 #define MgIndexBeginScan(rel, index, snapshot, n_keys) \
 	index_beginscan((rel), (index), (snapshot), NULL, (n_keys), 0)
 #else
-#define MgPrimaryKeyIndex(rel)	RelationGetPrimaryKeyIndex(rel)
 #define MgIndexBeginScan(rel, index, snapshot, n_keys) \
 	index_beginscan((rel), (index), (snapshot), (n_keys), 0)
 #endif
@@ -176,19 +182,29 @@ typedef TU_UpdateIndexes MgUpdateIndexes;
 #define MG_UPDATE_NO_INDEX		TU_None
 #define MgUpdateIndex(which, info)	((which) != TU_None && ((which) != TU_Summarizing || (info)->ii_Summarizing))
 #define MgSetNewFile(rel)		RelationSetNewRelfilenumber((rel), (rel)->rd_rel->relpersistence)
-#define MgDefineUnbuiltIndex(relid, stmt) \
-	DefineIndex((relid), (stmt), InvalidOid, InvalidOid, InvalidOid, -1, false, true, true, true, false)
 #else
 typedef bool MgUpdateIndexes;
 #define MG_UPDATE_NO_INDEX		false
 #define MgUpdateIndex(which, info)	(which)
 #define MgSetNewFile(rel)		RelationSetNewRelfilenode((rel), (rel)->rd_rel->relpersistence)
+#endif
+
+#if PG_VERSION_NUM >= 190000
+#define MgDefineUnbuiltIndex(relid, stmt) \
+	DefineIndex(NULL, (relid), (stmt), InvalidOid, InvalidOid, InvalidOid, -1, false, true, true, true, false)
+#elif PG_VERSION_NUM >= 160000
+#define MgDefineUnbuiltIndex(relid, stmt) \
+	DefineIndex((relid), (stmt), InvalidOid, InvalidOid, InvalidOid, -1, false, true, true, true, false)
+#else
 #define MgDefineUnbuiltIndex(relid, stmt) \
 	DefineIndex((relid), (stmt), InvalidOid, InvalidOid, InvalidOid, false, true, true, true, false)
 #endif
 
 /* Inserts the index entries of a new row. */
-#if PG_VERSION_NUM >= 160000
+#if PG_VERSION_NUM >= 190000
+#define mg_insert_index_tuples(target, slot, estate) \
+	ExecInsertIndexTuples(target, estate, 0, slot, NIL, NULL)
+#elif PG_VERSION_NUM >= 160000
 #define mg_insert_index_tuples(target, slot, estate) \
 	ExecInsertIndexTuples(target, slot, estate, false, false, NULL, NIL, false)
 #else
@@ -561,9 +577,14 @@ MgCopyDefault(CopyFromState copy, int column)
 /* ---- used by pg/followers/subscriber.c and subscription.c ---- */
 #if PG_VERSION_NUM >= 160000
 #define MgStreamingOff(options)	((options)->proto.logical.streaming_str = NULL)
-#define MgSubscribedTables(sub)	GetSubscriptionRelations((sub), false)
 #else
 #define MgStreamingOff(options)	((options)->proto.logical.streaming = false)
+#endif
+#if PG_VERSION_NUM >= 190000
+#define MgSubscribedTables(sub)	GetSubscriptionRelations((sub), true, false, false)
+#elif PG_VERSION_NUM >= 160000
+#define MgSubscribedTables(sub)	GetSubscriptionRelations((sub), false)
+#else
 #define MgSubscribedTables(sub)	GetSubscriptionRelations(sub)
 #endif
 #if PG_VERSION_NUM >= 180000
@@ -585,13 +606,18 @@ MgCopyDefault(CopyFromState copy, int column)
 #else
 #define MgSlotIsInvalidated(slot)	((slot)->data.restart_lsn == InvalidXLogRecPtr)
 #endif
-#if PG_VERSION_NUM >= 170000
+#if PG_VERSION_NUM >= 190000
+#define MgCreateLogicalSlot(name, kind)	ReplicationSlotCreate(name, true, kind, false, false, false, false)
+#elif PG_VERSION_NUM >= 170000
 #define MgCreateLogicalSlot(name, kind)	ReplicationSlotCreate(name, true, kind, false, false, false)
+#else
+#define MgCreateLogicalSlot(name, kind)	ReplicationSlotCreate(name, true, kind, false)
+#endif
+#if PG_VERSION_NUM >= 170000
 #define MgClientHasBufferedData()	(pq_buffer_remaining_data() > 0)
 #define MgAllocateSnapshotBuilder(reorder, start) \
 	AllocateSnapshotBuilder(reorder, InvalidTransactionId, start, false, false, InvalidXLogRecPtr)
 #else
-#define MgCreateLogicalSlot(name, kind)	ReplicationSlotCreate(name, true, kind, false)
 #define MgClientHasBufferedData()	pq_buffer_has_data()
 #define MgAllocateSnapshotBuilder(reorder, start) \
 	AllocateSnapshotBuilder(reorder, InvalidTransactionId, start, false, InvalidXLogRecPtr)
@@ -707,5 +733,282 @@ MgCopyDefault(CopyFromState copy, int column)
 
 /* The contype of NOT NULL, which no table's constraint has before 18. */
 #define MG_CONSTRAINT_NOT_NULL	'n'
+
+/* ---- names and headers that PostgreSQL 19 has changed ---- */
+#if PG_VERSION_NUM >= 190000
+#include "commands/repack.h"
+#include "commands/sequence_xlog.h"
+#include "varatt.h"
+
+#define CHECKPOINT_IMMEDIATE				CHECKPOINT_FAST
+#define ClusterStmt							RepackStmt
+#define T_ClusterStmt						T_RepackStmt
+#define RepOriginId							ReplOriginId
+#define InvalidRepOriginId					InvalidReplOriginId
+#define replorigin_session_origin			(replorigin_xact_state.origin)
+#define replorigin_session_origin_lsn		(replorigin_xact_state.origin_lsn)
+#define replorigin_session_origin_timestamp	(replorigin_xact_state.origin_timestamp)
+
+/* The server's definition can need C23, depending on the compiler that built the server. */
+#undef copyObject
+#define copyObject(object)	copyObjectImpl(object)
+#else
+#include "commands/cluster.h"
+#endif
+
+/* ---- parameters of callbacks ---- */
+#if PG_VERSION_NUM >= 190000
+#define MgCacheId				SysCacheIdentifier
+#define MgJumbleState			const JumbleState
+#define MG_SIGNAL_ARGUMENTS		postgres_signal_arg, pg_siginfo
+#else
+#define MgCacheId				int
+#define MgJumbleState			JumbleState
+#define MG_SIGNAL_ARGUMENTS		postgres_signal_arg
+#endif
+
+/* ---- access to tables and indexes ---- */
+#if PG_VERSION_NUM >= 190000
+typedef uint32 MgInsertOptions;
+
+#define MG_UPDATE_PARAMETERS \
+	CommandId command, uint32 options, Snapshot snapshot, Snapshot crosscheck, bool wait, \
+	TM_FailureData *failure
+#define MG_UPDATE_ARGUMENTS		command, options, snapshot, crosscheck, wait, failure
+#define MG_DELETE_PARAMETERS	MG_UPDATE_PARAMETERS
+#define MG_DELETE_ARGUMENTS		MG_UPDATE_ARGUMENTS
+#define MgUpdateTuple(rel, tid, row, command, snapshot, failure, mode, indexes) \
+	table_tuple_update(rel, tid, row, command, 0, snapshot, InvalidSnapshot, true, failure, mode, \
+					   indexes)
+#define MgDeleteTuple(rel, tid, command, snapshot, failure, moves) \
+	table_tuple_delete(rel, tid, command, (moves) ? TABLE_DELETE_CHANGING_PARTITION : 0, snapshot, \
+					   InvalidSnapshot, true, failure)
+#define MgHeapDeleteNoWait(rel, tid, command, failure) \
+	heap_delete(rel, tid, command, 0, InvalidSnapshot, false, failure)
+#define MgBeginScan(rel, snapshot, n_keys, keys) \
+	table_beginscan(rel, snapshot, n_keys, keys, SO_NONE)
+#define MgBeginIndexFetch(rel)	table_index_fetch_begin(rel, SO_NONE)
+#define MgLockRowByIdentity(rel, index, key, row) \
+	RelationFindReplTupleByIndex(rel, index, true, LockTupleExclusive, key, row)
+#define MgRebuildIndex(rel, index, info)	index_build(rel, index, info, true, false, false)
+#define MgCreateIndexCopy(rel, index, tablespace, name) \
+	index_create_copy(rel, INDEX_CREATE_CONCURRENT | INDEX_CREATE_SKIP_BUILD | \
+					  INDEX_CREATE_SUPPRESS_PROGRESS, index, tablespace, name)
+#else
+typedef int MgInsertOptions;
+
+#define MG_UPDATE_PARAMETERS \
+	CommandId command, Snapshot snapshot, Snapshot crosscheck, bool wait, TM_FailureData *failure
+#define MG_UPDATE_ARGUMENTS		command, snapshot, crosscheck, wait, failure
+#define MG_DELETE_PARAMETERS	MG_UPDATE_PARAMETERS, bool changes_partition
+#define MG_DELETE_ARGUMENTS		MG_UPDATE_ARGUMENTS, changes_partition
+#define MgUpdateTuple(rel, tid, row, command, snapshot, failure, mode, indexes) \
+	table_tuple_update(rel, tid, row, command, snapshot, InvalidSnapshot, true, failure, mode, \
+					   indexes)
+#define MgDeleteTuple(rel, tid, command, snapshot, failure, moves) \
+	table_tuple_delete(rel, tid, command, snapshot, InvalidSnapshot, true, failure, moves)
+#define MgHeapDeleteNoWait(rel, tid, command, failure) \
+	heap_delete(rel, tid, command, InvalidSnapshot, false, failure, false)
+#define MgBeginScan(rel, snapshot, n_keys, keys)	table_beginscan(rel, snapshot, n_keys, keys)
+#define MgBeginIndexFetch(rel)	table_index_fetch_begin(rel)
+#define MgLockRowByIdentity(rel, index, key, row) \
+	RelationFindReplTupleByIndex(rel, index, LockTupleExclusive, key, row)
+#define MgRebuildIndex(rel, index, info)	index_build(rel, index, info, true, false)
+#define MgCreateIndexCopy(rel, index, tablespace, name) \
+	index_concurrently_create_copy(rel, index, tablespace, name)
+#endif
+
+/* Required after the columns of a new descriptor are filled in, and before its first use. */
+#if PG_VERSION_NUM >= 190000
+#define MgFinishTupleDesc(desc)	TupleDescFinalize(desc)
+#else
+#define MgFinishTupleDesc(desc)	((void) 0)
+#endif
+
+/* ---- the planner ---- */
+#include "optimizer/planner.h"
+
+/* The planner that mgrepl's hook calls, and the EXPLAIN that it works for, if any */
+typedef struct MgNextPlanner
+{
+	planner_hook_type plan;
+	struct ExplainState *explain;
+} MgNextPlanner;
+
+#if PG_VERSION_NUM >= 190000
+#define MG_PLANNER_PARAMETERS \
+	Query *query, const char *text, int options, ParamListInfo params, ExplainState *explain
+#define MG_NEXT_PLANNER(function)	((MgNextPlanner) {(function), explain})
+#define MgCallPlanner(next, query, text, options, params) \
+	(next).plan(query, text, options, params, (next).explain)
+#define MgPlanQuery(query, text, options, params)	pg_plan_query(query, text, options, params, NULL)
+#define MgCreateAppendPath(root, rel, paths) \
+	create_append_path(root, rel, (AppendPathInput) {.subpaths = (paths)}, NIL, NULL, 0, false, -1)
+#else
+#define MG_PLANNER_PARAMETERS	Query *query, const char *text, int options, ParamListInfo params
+#define MG_NEXT_PLANNER(function)	((MgNextPlanner) {(function), NULL})
+#define MgCallPlanner(next, query, text, options, params)	(next).plan(query, text, options, params)
+#define MgPlanQuery(query, text, options, params)	pg_plan_query(query, text, options, params)
+#define MgCreateAppendPath(root, rel, paths) \
+	create_append_path(root, rel, paths, NIL, NIL, NULL, 0, false, -1)
+#endif
+
+/* The hook that runs when the planner has read a relation's definition */
+#if PG_VERSION_NUM >= 190000
+#define MG_RELATION_HOOK		build_simple_rel_hook
+#define MgRelationHook			build_simple_rel_hook_type
+#define MG_RELATION_PARAMETERS	PlannerInfo *root, RelOptInfo *relation, RangeTblEntry *entry
+#define MG_RELATION_ARGUMENTS	root, relation, entry
+#else
+#define MG_RELATION_HOOK		get_relation_info_hook
+#define MgRelationHook			get_relation_info_hook_type
+#define MG_RELATION_PARAMETERS	PlannerInfo *root, Oid relid, bool is_parent, RelOptInfo *relation
+#define MG_RELATION_ARGUMENTS	root, relid, is_parent, relation
+#endif
+
+/* The range table indexes of the relations that a PlannedStmt writes.  The list is read-only. */
+#if PG_VERSION_NUM >= 190000
+#define MgHasResultRelations(plan)		(!bms_is_empty((plan)->resultRelationRelids))
+#define MgIsResultRelation(plan, index)	bms_is_member(index, (plan)->resultRelationRelids)
+
+static inline List *
+MgResultRelations(const PlannedStmt *plan)
+{
+	List	   *indexes = NIL;
+
+	for (int i = -1; (i = bms_next_member(plan->resultRelationRelids, i)) >= 0;)
+		indexes = lappend_int(indexes, i);
+	return indexes;
+}
+#else
+#define MgHasResultRelations(plan)		((plan)->resultRelations != NIL)
+#define MgIsResultRelation(plan, index)	list_member_int((plan)->resultRelations, index)
+#define MgResultRelations(plan)			((plan)->resultRelations)
+#endif
+
+/* Removes range table indexes from a plan's summary of the relations that it writes or locks. */
+static inline void
+MgDropTargets(PlannedStmt *plan, const Bitmapset *dropped)
+{
+#if PG_VERSION_NUM >= 190000
+	plan->resultRelationRelids = bms_del_members(plan->resultRelationRelids, dropped);
+	plan->rowMarkRelids = bms_del_members(plan->rowMarkRelids, dropped);
+#else
+	ListCell   *cell;
+
+	foreach(cell, plan->resultRelations)
+		if (bms_is_member(lfirst_int(cell), dropped))
+			plan->resultRelations = foreach_delete_current(plan->resultRelations, cell);
+#endif
+}
+
+/* ---- records of settings: "type" is bool, int, string or enum ---- */
+#if PG_VERSION_NUM >= 190000
+#define MgSettingOfType(type, setting)		(&(setting)->_##type)
+#define MgNameOfEnumValue(setting, value)	config_enum_lookup_by_value(setting, value)
+#else
+#define MgSettingOfType(type, setting)		((struct config_##type *) (setting))
+#define MgNameOfEnumValue(setting, value) \
+	config_enum_lookup_by_value(MgSettingOfType(enum, setting), value)
+#endif
+
+/* log_min_messages has a level for each type of process since 19.  MgLogLevel is this process's. */
+#if PG_VERSION_NUM >= 190000
+#include "utils/guc_hooks.h"
+#define MG_LOG_LEVEL_TYPE	PGC_STRING
+#define MG_N_LOG_LEVELS		BACKEND_NUM_TYPES
+#define MG_OWN_LOG_LEVEL	MyBackendType
+#define MgLogLevels			log_min_messages
+#define MgSetsLogLevels(setting)	((setting)->_string.assign_hook == assign_log_min_messages)
+#else
+#define MG_LOG_LEVEL_TYPE	PGC_ENUM
+#define MG_N_LOG_LEVELS		1
+#define MG_OWN_LOG_LEVEL	0
+#define MgLogLevels			(&log_min_messages)
+#define MgSetsLogLevels(setting) \
+	(MgSettingOfType(enum, setting)->variable == &log_min_messages && \
+	 MgSettingOfType(enum, setting)->assign_hook == NULL)
+#endif
+#define MgLogLevel			(MgLogLevels[MG_OWN_LOG_LEVEL])
+
+/* standard_conforming_strings is always on since 19.  "scanner" is a core_yy_extra_type. */
+#if PG_VERSION_NUM >= 190000
+#define MgStandardStrings					true
+#define MG_RUN_ASSIGN_STRINGS(on)			((void) (on))
+#define MG_RUN_WITHOUT_ESCAPE_WARNING()		((void) 0)
+#define MgScanStrings(scanner, on)			((void) (on))
+#define MgScanWithoutEscapeWarning(scanner)	((void) 0)
+#else
+#define MgStandardStrings					standard_conforming_strings
+#define MG_RUN_ASSIGN_STRINGS(on)			MG_RUN_ASSIGN(standard_conforming_strings, on)
+#define MG_RUN_WITHOUT_ESCAPE_WARNING()		MG_RUN_ASSIGN(escape_string_warning, false)
+#define MgScanStrings(scanner, on)			((scanner).standard_conforming_strings = (on))
+#define MgScanWithoutEscapeWarning(scanner)	((scanner).escape_string_warning = false)
+#endif
+
+/* ---- statements ---- */
+#if PG_VERSION_NUM >= 190000
+#define MgClusteredTable(stmt)		((stmt)->relation != NULL ? (stmt)->relation->relation : NULL)
+#define MgQueryUsesTemporary(query)	query_uses_temp_object(query, &(ObjectAddress) {0})
+#define MgSelectBestGrantor(...)	select_best_grantor(NULL, __VA_ARGS__)
+#else
+#define MgClusteredTable(stmt)		((stmt)->relation)
+#define MgQueryUsesTemporary(query)	isQueryUsingTempRelation(query)
+#define MgSelectBestGrantor(...)	select_best_grantor(GetUserId(), __VA_ARGS__)
+#endif
+
+/* ---- replication slots and WAL ---- */
+#if PG_VERSION_NUM >= 190000
+/* Returns 0 for INVALID_PROC_NUMBER. */
+static inline int
+MgPidOfProcNumber(ProcNumber number)
+{
+	return number != INVALID_PROC_NUMBER ? GetPGProcByNumber(number)->pid : 0;
+}
+
+#define MgSlotIsActive(slot)	((slot)->active_proc != INVALID_PROC_NUMBER)
+#define MgSlotActivePid(slot)	MgPidOfProcNumber((slot)->active_proc)
+#define MgCheckDecodingRequirements()	CheckLogicalDecodingRequirements(false)
+#define MgCreateFirstDecodingContext(plugin, reader) \
+	CreateInitDecodingContext(plugin, NIL, false, false, InvalidXLogRecPtr, reader, NULL, NULL, NULL)
+#define MgIdentifySystem(conn, timeline)	walrcv_identify_system(conn, timeline, NULL)
+#define MgFindNextRecord(reader, start)		XLogFindNextRecord(reader, start, &(char *) {NULL})
+#else
+#define MgSlotIsActive(slot)	((slot)->active_pid != 0)
+#define MgSlotActivePid(slot)	((slot)->active_pid)
+#define MgCheckDecodingRequirements()	CheckLogicalDecodingRequirements()
+#define MgCreateFirstDecodingContext(plugin, reader) \
+	CreateInitDecodingContext(plugin, NIL, false, InvalidXLogRecPtr, reader, NULL, NULL, NULL)
+#define MgIdentifySystem(conn, timeline)	walrcv_identify_system(conn, timeline)
+#define MgFindNextRecord(reader, start)		XLogFindNextRecord(reader, start)
+#endif
+
+/* Is this a wait for a buffer's content lock?  Before 19, those are lightweight locks. */
+#if PG_VERSION_NUM >= 190000
+#define MgIsBufferLockWait(event) \
+	((event) == WAIT_EVENT_BUFFER_SHARED || (event) == WAIT_EVENT_BUFFER_SHARE_EXCLUSIVE || \
+	 (event) == WAIT_EVENT_BUFFER_EXCLUSIVE)
+#else
+#define MgIsBufferLockWait(event)	false
+#endif
+
+/* Can the condition of COPY FROM name a system column? */
+#define MG_COPY_ALLOWS_SYSTEM_COLUMNS	(PG_VERSION_NUM < 190000)
+
+/* ---- hash tables ---- */
+#if PG_VERSION_NUM >= 190000
+#define MgShmemInitHash(name, n, info, flags)	ShmemInitHash(name, n, info, flags)
+#else
+#define MgShmemInitHash(name, n, info, flags)	ShmemInitHash(name, n, n, info, flags)
+#endif
+
+/* The fields of an HTAB that describe its allocator */
+typedef struct MgHashAllocator
+{
+	HashAllocFunc function;
+#if PG_VERSION_NUM >= 190000
+	void	   *argument;
+#endif
+} MgHashAllocator;
 
 #endif							/* MGREPL_COMPAT_H */

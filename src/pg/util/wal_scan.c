@@ -103,7 +103,7 @@ begin_scan(WalScan *scan, XLogRecPtr start)
 	scan->reader = XLogReaderAllocate(wal_segment_size, NULL, XL_ROUTINE(.page_read = read_page),
 									  scan);
 	return scan->reader != NULL && start != InvalidXLogRecPtr &&
-		XLogFindNextRecord(scan->reader, start) != InvalidXLogRecPtr;
+		MgFindNextRecord(scan->reader, start) != InvalidXLogRecPtr;
 }
 
 static bool

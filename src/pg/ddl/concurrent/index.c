@@ -39,7 +39,6 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_inherits.h"
-#include "commands/cluster.h"
 #include "commands/defrem.h"
 #include "commands/event_trigger.h"
 #include "commands/progress.h"
@@ -198,8 +197,8 @@ copy_unbuilt(Relation table, Oid pattern, const char *name)
 
 	MG_RUN_AS(table->rd_rel->relowner, MG_RUN_RESTRICTED);
 	{
-		index = index_concurrently_create_copy(table, pattern, get_rel_tablespace(pattern),
-											   name != NULL ? name : choose_name(table, pattern));
+		index = MgCreateIndexCopy(table, pattern, get_rel_tablespace(pattern),
+								  name != NULL ? name : choose_name(table, pattern));
 	}
 	MG_END_RUN();
 	return index;
@@ -466,7 +465,7 @@ enter_prepared(Oid relid, Oid index)
 	EState	   *estate = CreateExecutorState();
 	ExprContext *econtext = GetPerTupleExprContext(estate);
 	TupleTableSlot *slot = table_slot_create(table, NULL);
-	TableScanDesc scan = table_beginscan(table, SnapshotAny, 0, NULL);
+	TableScanDesc scan = MgBeginScan(table, SnapshotAny, 0, NULL);
 	IndexInfo  *info;
 	ExprState  *predicate;
 

@@ -26,6 +26,7 @@
 #include "pg/ddl/concurrent/index.h"
 #include "pg/ddl/concurrent/index_drop.h"
 #include "pg/ddl/concurrent/steps.h"
+#include "pg/util/compat.h"
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/ready.h"
 

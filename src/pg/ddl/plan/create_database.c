@@ -24,6 +24,7 @@
 #include "pg/ddl/plan/replicated_database.h"
 #include "pg/node/database_map.h"
 #include "pg/node/shmem.h"
+#include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/run_as.h"
 

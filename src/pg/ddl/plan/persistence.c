@@ -15,6 +15,7 @@
 #include "pg/catalog/ddl_text.h"
 #include "pg/catalog/ddl_tree.h"
 #include "pg/ddl/plan/persistence.h"
+#include "pg/util/compat.h"
 
 #define UNLOGGED_LEN	(sizeof("unlogged") - 1)
 
@@ -136,8 +137,8 @@ edit_text(const Edit *edit, const PlannedStmt *pstmt, char *sql)
 	int			token = 0;
 	int			at = 0;
 
-	extra.standard_conforming_strings = strings;
-	extra.escape_string_warning = false;
+	MgScanStrings(extra, strings);
+	MgScanWithoutEscapeWarning(extra);
 	do
 	{
 		core_YYSTYPE value;

@@ -270,7 +270,7 @@ uses_temporary(Node *query, const char *sql)
 	MemoryContextSwitchTo(context);
 	PG_TRY();
 	{
-		uses = isQueryUsingTempRelation(parse_analyze_fixedparams(raw, sql, NULL, 0, NULL));
+		uses = MgQueryUsesTemporary(parse_analyze_fixedparams(raw, sql, NULL, 0, NULL));
 	}
 	PG_CATCH();
 	{
@@ -639,7 +639,8 @@ void
 mgrepl_ddl_plan_cluster(DdlPlan *plan, Node *parsetree)
 {
 	ClusterStmt *stmt = castNode(ClusterStmt, parsetree);
-	Oid			relid = stmt->relation != NULL ? RangeVarGetRelid(stmt->relation, NoLock, true) : InvalidOid;
+	RangeVar   *table = MgClusteredTable(stmt);
+	Oid			relid = table != NULL ? RangeVarGetRelid(table, NoLock, true) : InvalidOid;
 	Oid			index;
 
 	plan->what = DDL_LOCAL;

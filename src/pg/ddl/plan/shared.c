@@ -26,6 +26,7 @@
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
 #include "pg/ddl/plan/databases.h"
@@ -35,6 +36,7 @@
 #include "pg/ddl/plan/statement_type.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
+#include "pg/util/compat.h"
 #include "pg/util/extension.h"
 #include "pg/util/guc.h"
 
@@ -434,7 +436,7 @@ mgrepl_ddl_with_verifier(Node *parsetree, const char *sql, int sql_location, boo
 	int			skip = 0;
 
 	scanner = scanner_init(sql, &extra, &ScanKeywords, ScanKeywordTokens);
-	extra.standard_conforming_strings = strings;	/* as when the text was parsed */
+	MgScanStrings(extra, strings);	/* as when the text was parsed */
 	while (core_yylex(&value, &location, scanner) != 0)
 	{
 		if (location < at)

@@ -435,7 +435,7 @@ empty_files(Relation rel)
 
 		TransferPredicateLocksToHeapRelation(index);
 		MgSetNewFile(index);
-		index_build(rel, index, BuildDummyIndexInfo(index), true, false);
+		MgRebuildIndex(rel, index, BuildDummyIndexInfo(index));
 		index_close(index, NoLock);
 	}
 	list_free(indexes);

@@ -16,6 +16,7 @@
 
 #include "pg/catalog/row_hash.h"
 #include "pg/ddl/reconcile/computed.h"
+#include "pg/util/compat.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/value.h"
 
@@ -95,7 +96,7 @@ sum_column(Relation table, AttrNumber attnum, MgHasher *hasher)
 	uint64		sum = 0;
 
 	PushActiveSnapshot(GetLatestSnapshot());
-	scan = table_beginscan(table, GetActiveSnapshot(), 0, NULL);
+	scan = MgBeginScan(table, GetActiveSnapshot(), 0, NULL);
 	while (table_scan_getnextslot(scan, ForwardScanDirection, slot))
 	{
 		MemoryContext caller = MemoryContextSwitchTo(row_context);

@@ -38,6 +38,7 @@
 #include "pg/ddl/reconcile/changes.h"
 #include "pg/ddl/reconcile/computed.h"
 #include "pg/ddl/reconcile/entries.h"
+#include "pg/util/compat.h"
 #include "pg/util/run_as.h"
 #include "pg/util/waits.h"
 
@@ -287,7 +288,7 @@ read_sample(const MgEntries *entries, const Key *key, Datum *values)
 {
 	ExprContext *econtext = CreateStandaloneExprContext();
 	ExprState  *expression = ExecInitExpr(key->expression, NULL);
-	IndexFetchTableData *fetch = table_index_fetch_begin(entries->table);
+	IndexFetchTableData *fetch = MgBeginIndexFetch(entries->table);
 	TupleTableSlot *row = table_slot_create(entries->table, NULL);
 	int16		len;
 	bool		by_value;

@@ -32,6 +32,7 @@
 #include "pg/ddl/reconcile/inlined.h"
 #include "pg/patch/caches.h"
 #include "pg/patch/error_texts.h"
+#include "pg/util/compat.h"
 
 /* For one statement.  A function can give each of its errors a new context with those words. */
 #define TRIES_MAX		64
@@ -87,7 +88,7 @@ static uint64 function_changes = 0;
 static uint64 changed_at[FUNCTION_BUCKETS];
 
 static void
-on_function_invalidated(Datum arg, int cache, uint32 hash)
+on_function_invalidated(Datum arg, MgCacheId cache, uint32 hash)
 {
 	function_changes++;
 	changed_at[hash % FUNCTION_BUCKETS] = function_changes;

@@ -29,6 +29,7 @@
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/heap_callbacks.h"
+#include "pg/util/compat.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/ready.h"
 #include "pg/writeset/value_compression.h"
@@ -87,7 +88,7 @@ mgrepl_ddl_old_rows_scan(Relation table, Relation index, IndexInfo *info, bool a
 }
 
 void
-mgrepl_ddl_old_rows_insert(Relation table, TupleTableSlot *row, CommandId command, int options, struct BulkInsertStateData *bulk)
+mgrepl_ddl_old_rows_insert(Relation table, TupleTableSlot *row, CommandId command, MgInsertOptions options, struct BulkInsertStateData *bulk)
 {
 	TupleTableSlot *shrunk = unlikely(OidIsValid(table->rd_rel->relrewrite)) && mgrepl_is_applier ? mgrepl_shrink_rewritten(row) : NULL;
 

@@ -10,10 +10,11 @@
 #include "access/tableam.h"
 
 #include "pg/ddl/reconcile/remedy.h"
+#include "pg/util/compat.h"
 
 /* These call the heap's tuple_insert and index_build_range_scan. */
 extern void mgrepl_ddl_old_rows_insert(Relation table, TupleTableSlot *row, CommandId command,
-									   int options, struct BulkInsertStateData *bulk);
+									   MgInsertOptions options, struct BulkInsertStateData *bulk);
 extern double mgrepl_ddl_old_rows_scan(Relation table, Relation index, struct IndexInfo *info,
 									   bool allow_sync, bool anyvisible, bool progress,
 									   BlockNumber start, BlockNumber blocks,

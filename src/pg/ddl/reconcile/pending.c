@@ -30,6 +30,7 @@
 #include "pg/node/error.h"
 #include "pg/node/final_error.h"
 #include "pg/submit/reservation.h"
+#include "pg/util/compat.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/in_trial.h"

@@ -216,7 +216,7 @@ look_at_rows(Look *look)
 		prepare_check(look, estate);
 	done = form->contype == CONSTRAINT_FOREIGN && check_key_at_once(look);
 	row = table_slot_create(look->rel, NULL);
-	scan = table_beginscan(look->rel, GetActiveSnapshot(), 0, NULL);
+	scan = MgBeginScan(look->rel, GetActiveSnapshot(), 0, NULL);
 	while (!done && table_scan_getnextslot(scan, ForwardScanDirection, row))
 	{
 		MemoryContext caller = MemoryContextSwitchTo(GetPerTupleMemoryContext(estate));

@@ -10,6 +10,7 @@
 
 #include "pg/groups/members/definition.h"
 #include "pg/node/error.h"
+#include "pg/util/compat.h"
 
 #define LEARNED_OPTION	"members"
 #define HOST_CHARACTERS	"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:%"

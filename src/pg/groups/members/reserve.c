@@ -64,7 +64,7 @@ refuse_link(void)
 	MG_RUN_WITH_SETTINGS(0);
 	{
 		if (mgrepl_now_us() < (int64) pg_atomic_read_u64(log_us))
-			MG_RUN_ASSIGN(log_min_messages, PANIC);
+			MG_RUN_ASSIGN(MgLogLevel, PANIC);
 		else
 			pg_atomic_write_u64(log_us, mgrepl_now_us() + LOG_PERIOD_US);
 		ereport(FATAL,

@@ -20,6 +20,7 @@
 #include "pg/groups/map.h"
 #include "pg/groups/plan/colocation.h"
 #include "pg/patch/postgres_fdw.h"
+#include "pg/util/compat.h"
 #include "pg/util/run_as.h"
 
 /* ---- the key ---- */
@@ -166,7 +167,7 @@ drop_other_shards(PlannedStmt *plan)
 }
 
 PlannedStmt *
-mgrepl_one_key_plan(planner_hook_type next, Query *query, const char *text, int options)
+mgrepl_one_key_plan(MgNextPlanner next, Query *query, const char *text, int options)
 {
 	PlannedStmt *plan;
 	Bitmapset  *dropped;
@@ -176,7 +177,7 @@ mgrepl_one_key_plan(planner_hook_type next, Query *query, const char *text, int 
 	MG_RUN_WITH_SETTINGS(0);
 	{
 		MG_RUN_ASSIGN(enable_partition_pruning, false);
-		plan = next(query, text, options, NULL);
+		plan = MgCallPlanner(next, query, text, options, NULL);
 	}
 	MG_END_RUN();
 
@@ -184,9 +185,7 @@ mgrepl_one_key_plan(planner_hook_type next, Query *query, const char *text, int 
 	foreach(cell, plan->rowMarks)
 		if (bms_is_member((int) lfirst_node(PlanRowMark, cell)->rti, dropped))
 			plan->rowMarks = foreach_delete_current(plan->rowMarks, cell);
-	foreach(cell, plan->resultRelations)
-		if (bms_is_member(lfirst_int(cell), dropped))
-			plan->resultRelations = foreach_delete_current(plan->resultRelations, cell);
+	MgDropTargets(plan, dropped);
 	if (IsA(plan->planTree, ModifyTable))
 	{
 		ModifyTable *modify = (ModifyTable *) plan->planTree;

@@ -13,6 +13,7 @@
 #include "optimizer/planner.h"
 
 #include "pg/groups/route.h"
+#include "pg/util/compat.h"
 
 /* In the SQL of such a plan, the alias of each sharded table must begin with this. */
 #define MG_ONE_KEY_ALIAS	"mgrepl_"
@@ -27,7 +28,7 @@ extern bool mgrepl_one_key_find(Query *query, MgRouteKey *key);
 extern bool mgrepl_one_key_bypasses_guard(Query *query, const List *values);
 
 /* Plans the query, and keeps one shard of each table.  The caller must replace the scans. */
-extern PlannedStmt *mgrepl_one_key_plan(planner_hook_type next, Query *query, const char *text,
+extern PlannedStmt *mgrepl_one_key_plan(MgNextPlanner next, Query *query, const char *text,
 										int options);
 
 /* Gives the sharded tables of these queries such an alias.  Returns an OID for each use. */

@@ -36,6 +36,7 @@
 #include "pg/groups/upsert.h"
 #include "pg/patch/postgres_fdw.h"
 #include "pg/util/compat.h"
+#include "pg/util/partition_key.h"
 
 #define FETCH_ROWS		1000
 #define TARGET_ALIAS	MG_ONE_KEY_ALIAS "target"
@@ -251,7 +252,8 @@ send_change(PlannedStmt *plan, Query *query, ForeignScan *scan, const char *shar
 	char	   *sql;
 
 	table_close(shard, NoLock);
-	if (has_triggers || !bms_is_member(target, scan->fs_relids) || modify->partColsUpdated ||
+	if (has_triggers || !bms_is_member(target, scan->fs_relids) ||
+		mgrepl_updates_partition_key(plan, modify) ||
 		query->withCheckOptions != NIL || MgReturnsOldOrNew(query) ||
 		needs_more_than_row((Node *) query->returningList, query))
 		return false;
@@ -341,7 +343,7 @@ send_whole(PlannedStmt *plan, List *queries, ForeignScan *scan, const char *shar
 
 /* Returns a generic plan with a route, or NULL.  Does not modify the query. */
 static PlannedStmt *
-plan_with_route(planner_hook_type next, Query *query, const char *text, int options)
+plan_with_route(MgNextPlanner next, Query *query, const char *text, int options)
 {
 	Survey		survey = {0};
 	MgRouteKey	key;
@@ -387,7 +389,7 @@ mgrepl_groups_expire_plans(void)
 }
 
 PlannedStmt *
-mgrepl_groups_plan(planner_hook_type next, Query *query, const char *text, int options,
+mgrepl_groups_plan(MgNextPlanner next, Query *query, const char *text, int options,
 				   ParamListInfo params)
 {
 	bool		is_select = query->commandType == CMD_SELECT;
@@ -401,7 +403,7 @@ mgrepl_groups_plan(planner_hook_type next, Query *query, const char *text, int o
 	if (!survey.has_sharded || survey.needs_original || query->hasModifyingCTE ||
 		query->commandType == CMD_MERGE || query->querySource != QSRC_ORIGINAL ||
 		(options & CURSOR_OPT_SCROLL) != 0)
-		return next(query, text, options, params);
+		return MgCallPlanner(next, query, text, options, params);
 	if (query->commandType == CMD_INSERT)
 	{
 		plan = mgrepl_split_plan(next, query, text, options, params);
@@ -416,7 +418,7 @@ mgrepl_groups_plan(planner_hook_type next, Query *query, const char *text, int o
 		return plan;
 
 	plan = is_select ? mgrepl_split_plan(next, copyObjectImpl(query), text, options, params) :
-		next(copyObjectImpl(query), text, options, params);
+		MgCallPlanner(next, copyObjectImpl(query), text, options, params);
 	shards = makeStringInfo();
 	scan = make_scan(plan, shards);
 	if (params == NULL && survey.has_reference)

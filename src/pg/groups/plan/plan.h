@@ -8,8 +8,10 @@
 
 #include "optimizer/planner.h"
 
+#include "pg/util/compat.h"
+
 /* Plans with "next".  A statement that needs one shard of each table is sent to their group. */
-extern PlannedStmt *mgrepl_groups_plan(planner_hook_type next, Query *query, const char *text,
+extern PlannedStmt *mgrepl_groups_plan(MgNextPlanner next, Query *query, const char *text,
 									   int options, ParamListInfo params);
 
 /*

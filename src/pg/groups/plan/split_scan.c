@@ -20,6 +20,7 @@
 #include "pg/groups/deparse.h"
 #include "pg/groups/plan/split.h"
 #include "pg/patch/postgres_fdw.h"
+#include "pg/util/compat.h"
 
 #define FETCH_ROWS	1000
 
@@ -27,7 +28,7 @@
 static List *shard_queries = NIL;
 
 PlannedStmt *
-mgrepl_split_plan(planner_hook_type next, Query *query, const char *text, int options,
+mgrepl_split_plan(MgNextPlanner next, Query *query, const char *text, int options,
 				  ParamListInfo params)
 {
 	List	   *outer = shard_queries;
@@ -36,7 +37,7 @@ mgrepl_split_plan(planner_hook_type next, Query *query, const char *text, int op
 	shard_queries = mgrepl_split_statement(query);
 	PG_TRY();
 	{
-		plan = next(query, text, options, params);
+		plan = MgCallPlanner(next, query, text, options, params);
 	}
 	PG_FINALLY();
 	{
@@ -176,6 +177,5 @@ mgrepl_split_set_paths(PlannerInfo *root, RelOptInfo *final)
 	final->reltarget = whole->pathtarget;
 	final->consider_parallel = false;
 	final->partial_pathlist = NIL;
-	final->pathlist = list_make1(create_append_path(root, final, scans, NIL, NIL, NULL, 0, false,
-													-1));
+	final->pathlist = list_make1(MgCreateAppendPath(root, final, scans));
 }

@@ -8,8 +8,10 @@
 
 #include "optimizer/planner.h"
 
+#include "pg/util/compat.h"
+
 /* Splits a SELECT or INSERT where that pays, and plans it with "next".  Modifies the query. */
-extern PlannedStmt *mgrepl_split_plan(planner_hook_type next, Query *query, const char *text,
+extern PlannedStmt *mgrepl_split_plan(MgNextPlanner next, Query *query, const char *text,
 									  int options, ParamListInfo params);
 
 /* From the create_upper_paths hook, for the final relation of any query. */

@@ -46,6 +46,7 @@
 #include "pg/groups/schema/ddl.h"
 #include "pg/groups/schema/keys.h"
 #include "pg/node/final_error.h"
+#include "pg/util/compat.h"
 #include "pg/util/extension.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/ready.h"
