@@ -2,7 +2,7 @@
  * pg/patch/cancel_packet.h - finds the cancel request that this process has received.
  *
  * No hook sees a startup packet.  ProcessStartupPacket() allocates its buffer while it reads the
- * message, with one spare byte, in PostmasterContext (15, 16) or TopMemoryContext (17, 18).  This
+ * message, with one spare byte, in PostmasterContext (15, 16) or TopMemoryContext (17 on).  This
  * module wraps the allocation method of both contexts until the process has a PGPROC.
  *
  * Probe: cancel_packet.

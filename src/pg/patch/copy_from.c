@@ -17,6 +17,7 @@
 #include "parser/parse_relation.h"
 #include "tcop/utility.h"
 #include "utils/acl.h"
+#include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/rls.h"
 
@@ -44,12 +45,22 @@ check_file_privileges(const CopyStmt *stmt)
 }
 
 static void
-refuse_generated_columns(Relation rel, Node *condition)
+refuse_system_columns(Relation rel, const Bitmapset *columns)
 {
-	Bitmapset  *columns = NULL;
+	for (int i = FirstLowInvalidHeapAttributeNumber + 1; i < 0; i++)
+		if (bms_is_member(i - FirstLowInvalidHeapAttributeNumber, columns))
+			ereport(ERROR,
+					(errcode(ERRCODE_INVALID_COLUMN_REFERENCE),
+					 errmsg("system columns are not supported in COPY FROM WHERE conditions"),
+					 errdetail("Column \"%s\" is a system column.",
+							   get_attname(RelationGetRelid(rel), i, false))));
+}
+
+static void
+refuse_generated_columns(Relation rel, const Bitmapset *columns)
+{
 	int			whole = 0 - FirstLowInvalidHeapAttributeNumber;
 
-	pull_varattnos(condition, 1, &columns);
 	for (int i = 1; i <= RelationGetNumberOfAttributes(rel); i++)
 	{
 		Form_pg_attribute att = TupleDescAttr(RelationGetDescr(rel), i - 1);
@@ -67,6 +78,7 @@ static Node *
 transform_condition(ParseState *pstate, ParseNamespaceItem *table, Relation rel, Node *raw)
 {
 	Node	   *condition;
+	Bitmapset  *columns = NULL;
 
 	if (raw == NULL)
 		return NULL;
@@ -74,7 +86,10 @@ transform_condition(ParseState *pstate, ParseNamespaceItem *table, Relation rel,
 	condition = transformExpr(pstate, raw, EXPR_KIND_COPY_WHERE);
 	condition = coerce_to_boolean(pstate, condition, "WHERE");
 	assign_expr_collations(pstate, condition);
-	refuse_generated_columns(rel, condition);
+	pull_varattnos(condition, 1, &columns);
+	if (!MG_COPY_ALLOWS_SYSTEM_COLUMNS)
+		refuse_system_columns(rel, columns);
+	refuse_generated_columns(rel, columns);
 	condition = eval_const_expressions(NULL, condition);
 	return (Node *) make_ands_implicit(canonicalize_qual((Expr *) condition, false));
 }

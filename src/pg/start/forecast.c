@@ -8,6 +8,7 @@
 
 #include <unistd.h>
 
+#include "catalog/pg_database.h"
 #include "commands/dbcommands.h"
 #include "storage/fd.h"
 #include "utils/lsyscache.h"

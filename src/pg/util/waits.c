@@ -44,3 +44,11 @@ mgrepl_sleep(long timeout_ms, MgWait event)
 	ResetLatch(MyLatch);
 	CHECK_FOR_INTERRUPTS();
 }
+
+uint32
+mgrepl_wait_class(const PGPROC *proc)
+{
+	uint32		event = *(const volatile uint32 *) &proc->wait_event_info;
+
+	return MgIsBufferLockWait(event) ? PG_WAIT_LWLOCK : event & 0xFF000000U;
+}

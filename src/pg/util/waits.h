@@ -42,11 +42,10 @@ extern void mgrepl_waits_init(void);
  */
 extern void mgrepl_sleep(long timeout_ms, MgWait event);
 
-/* Of what the process waits for now: PG_WAIT_EXTENSION and its kin, 0 for nothing. */
-static inline uint32
-mgrepl_wait_class(const PGPROC *proc)
-{
-	return *(const volatile uint32 *) &proc->wait_event_info & 0xFF000000U;
-}
+/*
+ * Returns the class of the process's wait event, such as PG_WAIT_EXTENSION, or 0 if it does not
+ * wait.  A buffer's content lock counts as PG_WAIT_LWLOCK in all versions.
+ */
+extern uint32 mgrepl_wait_class(const PGPROC *proc);
 
 #endif							/* MGREPL_WAITS_H */
