@@ -127,6 +127,20 @@ mgrepl_probe_caches(void)
 
 /* ---- the order of roles ---- */
 
+static Oid
+grantor_for_monitor(const Acl *acl)
+{
+	Oid			grantor;
+	AclMode		options;
+
+	MG_RUN_AS(ROLE_PG_MONITOR, MG_RUN_RESTRICTED);
+	{
+		MgSelectBestGrantor(ACL_SELECT, acl, BOOTSTRAP_SUPERUSERID, &grantor, &options);
+	}
+	MG_END_RUN();
+	return grantor;
+}
+
 /* Returns the grantor for pg_monitor if both roles have the grant option, in this order. */
 static Oid
 grantor_among(Oid first, Oid second)
@@ -136,18 +150,14 @@ grantor_among(Oid first, Oid second)
 		{first, BOOTSTRAP_SUPERUSERID, options}, {second, BOOTSTRAP_SUPERUSERID, options}
 	};
 	Acl		   *acl = make_empty_acl();
-	Oid			grantor;
+	volatile Oid grantor;
 
 	for (size_t i = 0; i < lengthof(items); i++)
 		acl = aclupdate(acl, &items[i], ACL_MODECHG_ADD, BOOTSTRAP_SUPERUSERID, DROP_RESTRICT);
 	PG_TRY();
 	{
 		mgrepl_role_order_begin(list_make2_oid(first, second));
-		MG_RUN_AS(ROLE_PG_MONITOR, MG_RUN_RESTRICTED);
-		{
-			MgSelectBestGrantor(ACL_SELECT, acl, BOOTSTRAP_SUPERUSERID, &grantor, &options);
-		}
-		MG_END_RUN();
+		grantor = grantor_for_monitor(acl);
 	}
 	PG_FINALLY();
 	{
