@@ -190,7 +190,7 @@ check_role_row(const Login *login, HeapTuple row)
 
 /* The node must be current for this login.  Also works before the process has a database. */
 static LoginState
-check_role(const Login *login)
+check_login_role(const Login *login)
 {
 	HeapTuple	row;
 	LoginState	result;
@@ -208,7 +208,7 @@ check_role(const Login *login)
 static LoginState
 check_role_and_database(const Login *login)
 {
-	LoginState	result = check_role(login);
+	LoginState	result = check_login_role(login);
 	Oid			role;
 	Oid			database;
 
@@ -326,7 +326,7 @@ mgrepl_login_start_session(const Port *port)
 	login.index = mgrepl_read_index_of_lease();
 
 	/* PostgreSQL has yet to check CONNECT, and will do so with current catalogs. */
-	if (mgrepl_order_committed() >= login.index && check_role(&login) == LOGIN_ADMITTED)
+	if (mgrepl_order_committed() >= login.index && check_login_role(&login) == LOGIN_ADMITTED)
 		return;
 	if (login.index == MG_NO_INDEX)
 		login.ticket = mgrepl_read_index_request();

@@ -373,7 +373,7 @@ check_node_name(char **newval, void **extra, GucSource source)
 
 /* Unlike a node name, it is not converted: it must match the name that older members have. */
 static bool
-check_cluster_name(char **newval, void **extra, GucSource source)
+check_name_of_cluster(char **newval, void **extra, GucSource source)
 {
 	if (!check_name("mgrepl.cluster_name", *newval))
 		return false;
@@ -515,7 +515,7 @@ define_identity(void)
 							   "Name of the cluster; nodes with a different cluster name are rejected.",
 							   NULL,
 							   &mgrepl_cluster_name, "mgrepl",
-							   PGC_POSTMASTER, 0, check_cluster_name, NULL, NULL);
+							   PGC_POSTMASTER, 0, check_name_of_cluster, NULL, NULL);
 	DefineCustomStringVariable("mgrepl.cluster_address",
 							   "Members to join through: gcomm://host:port,host:port.",
 							   "If the list is empty, the node waits for mgrepl.bootstrap() or mgrepl.join(address).",
