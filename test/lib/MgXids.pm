@@ -29,6 +29,10 @@ my $source = <<'C';
 /* The server creates a page of the commit log only when it assigns that page's first XID. */
 #define XIDS_PER_PAGE (BLCKSZ * 4)
 
+#if PG_VERSION_NUM >= 190000
+#define SetMultiXactIdLimit(oldest, database, is_startup) SetMultiXactIdLimit(oldest, database)
+#endif
+
 PG_MODULE_MAGIC;
 
 PG_FUNCTION_INFO_V1(leave_xids);

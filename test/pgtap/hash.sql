@@ -72,7 +72,8 @@ $$;
 
 -- ---- it is the same whatever session asks, and after what changes nothing ----
 SELECT is(pg_temp.rows_changed('SELECT 1'), NULL, 'asked again: nothing has changed');
-SELECT is(pg_temp.rows_changed($$SET search_path = hash; SET datestyle = 'German'; SET quote_all_identifiers = on; SET standard_conforming_strings = off; SET timezone = 'Asia/Tokyo'$$), NULL,
+SELECT is(pg_temp.rows_changed($$SET search_path = hash; SET datestyle = 'German'; SET quote_all_identifiers = on; SET timezone = 'Asia/Tokyo';$$
+    || CASE WHEN current_setting('server_version_num')::int < 190000 THEN 'SET standard_conforming_strings = off' ELSE '' END), NULL,
     'the session''s settings change nothing');
 SELECT is(pg_temp.rows_changed('INSERT INTO scratch VALUES (1); INSERT INTO passing VALUES (1); CREATE TEMP TABLE more (id int)'), NULL, 'rows that stay on their node do not count');
 SELECT is(pg_temp.rows_changed('GRANT SELECT ON t TO hash_reader; REVOKE SELECT ON t FROM hash_reader'), NULL, 'a right that is given and taken changes nothing');

@@ -28,6 +28,10 @@ append_to_file("$tmp/recognize.c", <<'C');
 #include "utils/builtins.h"
 #include "pg/patch/error_texts.h"
 
+#if PG_VERSION_NUM >= 190000
+#define SetMultiXactIdLimit(oldest, database, is_startup) SetMultiXactIdLimit(oldest, database)
+#endif
+
 PG_MODULE_MAGIC;
 
 static char matches[1024];

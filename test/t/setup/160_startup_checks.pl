@@ -178,11 +178,17 @@ raise_signal(int code, Datum arg)
 	sigprocmask(SIG_SETMASK, &before, NULL);
 }
 
+#if PG_VERSION_NUM >= 190000
+#define TYPED(type, name)	(&setting(name)->_##type)
+#else
+#define TYPED(type, name)	((struct config_##type *) setting(name))
+#endif
+
 static void
 toggle_lz4(void)
 {
 	static const struct config_enum_entry both[] = {{"lz4", 'l'}, {"pglz", 'p'}, {NULL}};
-	struct config_enum *methods = (struct config_enum *) setting("default_toast_compression");
+	struct config_enum *methods = TYPED(enum, "default_toast_compression");
 
 	methods->options = methods->options[1].name != NULL ? both + 1 : both;
 }
@@ -201,7 +207,7 @@ _PG_init(void)
 	else if (strcmp(what, "fetch") == 0)
 		replace(&GetHeapamTableAmRoutine()->index_fetch_tuple);
 	else if (strcmp(what, "assertions") == 0)
-		*((struct config_bool *) setting("debug_assertions"))->variable ^= true;
+		*TYPED(bool, "debug_assertions")->variable ^= true;
 	else if (strcmp(what, "lz4") == 0)
 		toggle_lz4();
 	else if (strcmp(what, "signal") == 0)
@@ -212,14 +218,14 @@ _PG_init(void)
 	else if (strcmp(what, "type") == 0)
 		setting("in_hot_standby")->vartype = PGC_INT;
 	else if (strcmp(what, "variable") == 0)
-		((struct config_int *) setting("max_prepared_transactions"))->variable = &other_variable;
+		TYPED(int, "max_prepared_transactions")->variable = &other_variable;
 	else if (strcmp(what, "procs") == 0)
 	{
 		next_hook = shmem_startup_hook;
 		shmem_startup_hook = shift_procs;
 	}
 	else
-		*((struct config_int *) setting("server_version_num"))->variable = atoi(what);
+		*TYPED(int, "server_version_num")->variable = atoi(what);
 }
 C
 my @include = map { '-I' . pg_config($_) } qw(includedir-server includedir);
@@ -260,7 +266,7 @@ is_refused(start_altered('procs', 'before'), qr/array of PGPROC/,
 	'another size of PGPROC is refused');
 
 my ($major, $minor) = pg_config('version') =~ /(\d+)(?:\.(\d+))?/;
-is_refused(start_altered(190000, 'before'), qr/major version 19/,
+is_refused(start_altered(990000, 'before'), qr/major version 99/,
 	'an unknown major version is refused');
 is_accepted(start_altered($major * 10000 + 99, 'before'), 'a later minor release is accepted');
 my $oldest = { 15 => 9, 16 => 5, 17 => 1 }->{$major} // 0;
