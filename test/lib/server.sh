@@ -35,10 +35,13 @@ mg_find_server()
 	done
 }
 
-# Succeeds if the server is one of Debian's packages, or has yet to be installed as one.
+# Succeeds if the server is one of Debian's packages, or has yet to be installed as one.  A beta or
+# a release candidate does not count, because Debian has no extensions for it.
 mg_server_is_packaged()
 {
-	[[ -z ${PG_CONFIG:-} || $("$PG_CONFIG" --bindir) == /usr/lib/postgresql/* ]]
+	[ -n "${PG_CONFIG:-}" ] || return 0
+	[[ $("$PG_CONFIG" --bindir) == /usr/lib/postgresql/* ]] &&
+		[[ ! $("$PG_CONFIG" --version) =~ ^PostgreSQL\ [0-9]+(beta|rc) ]]
 }
 
 # mg_link_entries DIR ROOT: links the entries of DIR into ROOT/DIR, except for mgrepl's own.
