@@ -46,6 +46,7 @@
 #include "catalog/pg_enum.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_range.h"
+#include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "commands/trigger.h"
 #include "common/hashfn.h"
@@ -156,6 +157,7 @@ struct MgRelKeys
 	uint64	   *branches;
 	int			attnum_max;		/* columns up to here are looked at */
 	bool		calls_users;	/* what names a row may be hashed by a function that is not written in C */
+	bool		referenced_by_settings; /* see mgrepl_keys_referenced_by_settings() */
 };
 
 /* ---- names to hashes ---- */
@@ -622,6 +624,22 @@ build_foreign_key(MgRelInfo *info, MgRelKeys *keys, HeapTuple constraint, const 
 	keys->n_foreign++;
 }
 
+/* Returns true if an operator of the foreign key is not immutable, as for date and timestamptz. */
+static bool
+compares_by_settings(HeapTuple constraint)
+{
+	int			n;
+	AttrNumber	conkey[INDEX_MAX_KEYS];
+	AttrNumber	confkey[INDEX_MAX_KEYS];
+	Oid			equal[INDEX_MAX_KEYS];
+
+	DeconstructFkConstraintRow(constraint, &n, conkey, confkey, equal, NULL, NULL, NULL, NULL);
+	for (int i = 0; i < n; i++)
+		if (op_volatile(equal[i]) != PROVOLATILE_IMMUTABLE)
+			return true;
+	return false;
+}
+
 /*
  * Foreign keys are found by the triggers that enforce them: they hang on both
  * tables, on each partition, and making or dropping one invalidates the table.
@@ -662,6 +680,7 @@ build_foreign_keys(MgRelInfo *info, MgRelKeys *keys, Relation rel)
 		{
 			MgKeyColumn columns[INDEX_MAX_KEYS];
 
+			keys->referenced_by_settings |= compares_by_settings(tuple);
 			for (int k = 0; k < keys->n_indexes; k++)
 				if (keys->indexes[k].indexoid == con->conindid &&
 					!foreign_columns(tuple, &keys->indexes[k], columns))
@@ -1419,6 +1438,12 @@ mgrepl_keys_referenced(const MgRelKeys *keys, Relation rel, TupleTableSlot *old,
 			.prefix = columns_prefix(key->columns, key->n_columns, key->seed, new)
 		});
 	}
+}
+
+bool
+mgrepl_keys_referenced_by_settings(const MgRelKeys *keys)
+{
+	return keys->referenced_by_settings;
 }
 
 bool

@@ -77,6 +77,11 @@ mgrepl_upsert_before_plan(Query *query)
 	List	   *values;
 	Const	   *carrier;
 
+	if (MgIsDoSelect(clause->action))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("ON CONFLICT on a sharded table does not support DO SELECT"),
+				 errhint("Use INSERT ... ON CONFLICT DO NOTHING, followed by SELECT.")));
 	if (clause->arbiterElems == NIL && !OidIsValid(clause->constraint))
 		return;
 	table = table_open(target->relid, NoLock);

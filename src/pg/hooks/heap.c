@@ -17,8 +17,11 @@
 #include "pg/capture/unsent_locks.h"
 #include "pg/ddl/reconcile/old_rows.h"
 #include "pg/hooks/heap.h"
+#include "pg/lock/cluster_locks.h"
+#include "pg/lock/locks.h"
 #include "pg/lock/on_conflict.h"
 #include "pg/lock/row_locks.h"
+#include "pg/patch/foreign_keys.h"
 #include "pg/patch/heap_callbacks.h"
 #include "pg/submit/takeover.h"
 #include "pg/util/compat.h"
@@ -106,6 +109,27 @@ delete_row(Relation rel, ItemPointer tid, MG_DELETE_PARAMETERS)
 	return result;
 }
 
+/* Reports the locks that belong in the writeset, but that no LockRows node sees. */
+static TM_Result
+lock_row(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTableSlot *row, CommandId command,
+		 LockTupleMode mode, LockWaitPolicy policy, uint8 flags, TM_FailureData *failure)
+{
+	bool		is_selected = mgrepl_on_conflict_selects(rel, row);
+	TM_Result	result;
+
+	if (is_selected)
+		mgrepl_cluster_locks_reserve_row(rel, *tid, mode);
+	result = mgrepl_row_locks_lock(rel, tid, snapshot, row, command, mode, policy, flags, failure);
+	if (result == TM_Ok && is_selected)
+		mgrepl_locks_note_row(rel, &row->tts_tid, mode);
+	else if (result == TM_Ok && mgrepl_foreign_key_is_lock(mode))
+	{
+		mgrepl_locks_note_referenced(rel, &row->tts_tid);
+		mgrepl_takeover_leave();	/* no ExecutorFinish follows a direct check */
+	}
+	return result;
+}
+
 void
 mgrepl_heap_hooks_install(void)
 {
@@ -117,7 +141,7 @@ mgrepl_heap_hooks_install(void)
 	ours.tuple_complete_speculative = complete_speculative;
 	ours.tuple_update = update_row;
 	ours.tuple_delete = delete_row;
-	ours.tuple_lock = mgrepl_row_locks_lock;
+	ours.tuple_lock = lock_row;
 	ours.index_fetch_tuple = mgrepl_on_conflict_fetch;
 	ours.index_build_range_scan = mgrepl_ddl_old_rows_scan;
 	mgrepl_heap_callbacks_replace(&ours);

@@ -72,6 +72,7 @@
 #include "pg/node/upgrade.h"
 #include "pg/nontable/sequence.h"
 #include "pg/patch/builtins.h"
+#include "pg/patch/foreign_keys.h"
 #include "pg/patch/guc_records.h"
 #include "pg/patch/internals.h"
 #include "pg/patch/new_type.h"
@@ -103,6 +104,7 @@ static MgRelationHook prev_relation_hook = NULL;
 static create_upper_paths_hook_type prev_create_upper_paths = NULL;
 static ProcessUtility_hook_type prev_process_utility = NULL;
 static ExecutorStart_hook_type prev_executor_start = NULL;
+static ExecutorCheckPerms_hook_type prev_check_permissions = NULL;
 static ExecutorRun_hook_type prev_executor_run = NULL;
 static ExecutorFinish_hook_type prev_executor_finish = NULL;
 static object_access_hook_type prev_object_access = NULL;
@@ -230,7 +232,7 @@ on_create_upper_paths(PlannerInfo *root, UpperRelationKind stage, RelOptInfo *in
 }
 
 static void
-on_executor_start(QueryDesc *query, int flags)
+before_query(QueryDesc *query, int flags)
 {
 	mgrepl_final_error_check();
 	mgrepl_drain_before_statement();
@@ -260,6 +262,30 @@ on_executor_start(QueryDesc *query, int flags)
 		query->plannedstmt = mgrepl_serializable_plan(query->plannedstmt);
 		mgrepl_reads_check_available(query->plannedstmt);
 	}
+}
+
+/* A direct check of a foreign key gets the steps of the query that it replaces. */
+static bool
+on_check_permissions(MG_PERMISSION_PARAMETERS)
+{
+	if (mgrepl_foreign_key_is_direct(rtable))
+	{
+		PlannedStmt plan = {.type = T_PlannedStmt,.commandType = CMD_SELECT,.rtable = rtable};
+		QueryDesc	query = {
+			.operation = CMD_SELECT,.plannedstmt = &plan,.sourceText = "",
+			.snapshot = GetActiveSnapshot(),.dest = None_Receiver
+		};
+
+		before_query(&query, 0);
+		mgrepl_serializable_direct_check(linitial_node(RangeTblEntry, rtable)->relid);
+	}
+	return prev_check_permissions == NULL || prev_check_permissions(MG_PERMISSION_ARGUMENTS);
+}
+
+static void
+on_executor_start(QueryDesc *query, int flags)
+{
+	before_query(query, flags);
 
 	if (prev_executor_start != NULL)
 		prev_executor_start(query, flags);
@@ -277,12 +303,14 @@ on_executor_start(QueryDesc *query, int flags)
 		mgrepl_snapshot_skip_changed_rows(query);
 		mgrepl_locks_watch(query);
 	}
-	if (mgrepl_is_transparent() && (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
+	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) != 0)
+		return;
+	if (mgrepl_is_transparent())
 	{
 		mgrepl_row_order_watch(query);
 		mgrepl_lock_ahead_watch(query);
-		mgrepl_on_conflict_watch(query);
 	}
+	mgrepl_on_conflict_watch(query);
 }
 
 /* Separate from its caller, so that no variable is modified inside PG_TRY. */
@@ -652,6 +680,8 @@ mgrepl_hooks_install(ClientAuthentication_hook_type prepare_database)
 	MG_RELATION_HOOK = on_planned_relation;
 	prev_create_upper_paths = create_upper_paths_hook;
 	create_upper_paths_hook = on_create_upper_paths;
+	prev_check_permissions = ExecutorCheckPerms_hook;
+	ExecutorCheckPerms_hook = on_check_permissions;
 	prev_executor_run = ExecutorRun_hook;
 	ExecutorRun_hook = on_executor_run;
 	prev_executor_finish = ExecutorFinish_hook;

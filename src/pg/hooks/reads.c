@@ -31,6 +31,7 @@
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
 #include "executor/executor.h"
 #include "foreign/fdwapi.h"
 #include "libpq/libpq-be.h"
@@ -245,6 +246,26 @@ mgrepl_reads_check_available(const PlannedStmt *plan)
 	}
 }
 
+/* COPY TO reads the partitions of a table, from PostgreSQL 19 on, but no inheritance children. */
+static void
+note_copied_tables(const RangeVar *name)
+{
+	Oid			relid = RangeVarGetRelid(name, AccessShareLock, true);
+	List	   *tables;
+	ListCell   *cell;
+
+	if (!OidIsValid(relid))
+		return;
+	tables = get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ?
+		find_all_inheritors(relid, AccessShareLock, NULL) : list_make1_oid(relid);
+	foreach(cell, tables)
+	{
+		if (ActiveSnapshotSet())
+			mgrepl_refilled_check(lfirst_oid(cell), GetActiveSnapshot());
+		mgrepl_serializable_table(lfirst_oid(cell));
+	}
+}
+
 void
 mgrepl_reads_check_copy(const CopyStmt *stmt)
 {
@@ -256,14 +277,8 @@ mgrepl_reads_check_copy(const CopyStmt *stmt)
 		if (OidIsValid(relid))
 			mgrepl_catalog_guard_note(relid);
 	}
-	if (stmt->relation != NULL && !stmt->is_from)
-	{
-		relid = RangeVarGetRelid(stmt->relation, IsolationUsesXactSnapshot() ? AccessShareLock : NoLock, true);
-		if (OidIsValid(relid) && IsolationUsesXactSnapshot() && ActiveSnapshotSet())
-			mgrepl_refilled_check(relid, GetActiveSnapshot());
-		if (OidIsValid(relid))
-			mgrepl_serializable_table(relid);
-	}
+	if (stmt->relation != NULL && !stmt->is_from && IsolationUsesXactSnapshot())
+		note_copied_tables(stmt->relation);
 	if (stmt->relation == NULL || uses_anything())
 		return;
 	relid = RangeVarGetRelid(stmt->relation, NoLock, true);

@@ -179,6 +179,32 @@ reserve_row(const ExecRowMark *mark, ItemPointer tid)
 	return false;
 }
 
+void
+mgrepl_cluster_locks_reserve_row(Relation rel, ItemPointerData tid, LockTupleMode mode)
+{
+	static const RowMarkType marks[] = {
+		[LockTupleKeyShare] = ROW_MARK_KEYSHARE,
+		[LockTupleShare] = ROW_MARK_SHARE,
+		[LockTupleNoKeyExclusive] = ROW_MARK_NOKEYEXCLUSIVE,
+		[LockTupleExclusive] = ROW_MARK_EXCLUSIVE,
+	};
+	ExecRowMark mark = {
+		.relation = rel,.relid = RelationGetRelid(rel),.markType = marks[mode],
+		.waitPolicy = LockWaitBlock
+	};
+	MemoryContext context;
+	MemoryContext caller;
+
+	if (!mgrepl_cluster_locks_apply() || !mgrepl_locks_may_travel(rel))
+		return;
+	context = AllocSetContextCreate(CurrentMemoryContext, "mgrepl cluster locks",
+									ALLOCSET_SMALL_SIZES);
+	caller = MemoryContextSwitchTo(context);
+	(void) reserve_row(&mark, &tid);
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(context);
+}
+
 static bool
 reserve_marked(const LockRowsState *state, TupleTableSlot *slot)
 {

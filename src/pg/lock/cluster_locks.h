@@ -43,6 +43,9 @@ extern void mgrepl_cluster_locks_check(void);
  */
 extern TupleTableSlot *mgrepl_cluster_locks_next(LockRowsState *state, ExecProcNodeMtd lock_rows);
 
+/* Reserves a row that is about to be locked without a LockRows node, if that applies.  May wait. */
+extern void mgrepl_cluster_locks_reserve_row(Relation rel, ItemPointerData tid, LockTupleMode mode);
+
 /*
  * Around LOCK TABLE: reserves the tables that it names, and afterwards those that it
  * has found below them.

@@ -18,7 +18,10 @@
  * has its key already (pg/capture/keys.h), and other nodes take it by themselves.  But they
  * would not find a row that was found by the session's settings, such as its time zone.
  *
- * Some locks go through no LockRows node: that of the row that ON CONFLICT DO UPDATE ... WHERE
+ * ON CONFLICT DO SELECT and a direct check of a foreign key have no LockRows node.  The heap's
+ * callback reports their locks.
+ *
+ * Some locks are reported by neither: that of the row that ON CONFLICT DO UPDATE ... WHERE
  * leaves alone, of one whose BEFORE trigger prevents the change, and of one that no longer matches
  * after a wait.  Only a transaction that is prepared sends them (pg/capture/unsent_locks.h).
  */
@@ -55,9 +58,10 @@
 #include "pg/lock/row_locks.h"
 #include "pg/node/shmem.h"
 #include "pg/node/upgrade.h"
-#include "pg/patch/error_texts.h"
+#include "pg/patch/foreign_keys.h"
 #include "pg/patch/plan_nodes.h"
 #include "pg/submit/takeover.h"
+#include "pg/util/compat.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
 
@@ -321,13 +325,6 @@ wrap_node(PlanState *state, void *context)
 	return planstate_tree_walker(state, wrap_node, context);
 }
 
-/* The triggers that a cascade fires work in this security context, too, and PERFORM 1 FROM begins with the same words. */
-bool
-mgrepl_locks_is_foreign_key_check(const QueryDesc *query)
-{
-	return InNoForceRLSOperation() && mgrepl_query_is_fk_row_check(query->sourceText);
-}
-
 static bool
 compares_by_settings(PlanState *state, void *context)
 {
@@ -344,13 +341,30 @@ mgrepl_locks_watch(QueryDesc *query)
 {
 	ListCell   *cell;
 	bool		any = false;
-	bool		checks_key = mgrepl_locks_is_foreign_key_check(query);
+	bool		checks_key = mgrepl_foreign_key_is_query(query);
 	ExecProcNodeMtd wrapper = checks_key ? lock_and_note : ask_lock_and_note;	/* no foreign key asks the cluster */
 
 	foreach(cell, query->plannedstmt->rowMarks)
 		any |= RowMarkRequiresRowShareLock(lfirst_node(PlanRowMark, cell)->markType);
 	if (any && mgrepl_ddl_is_replicated_here() && (!checks_key || compares_by_settings(query->planstate, NULL)))
 		(void) wrap_node(query->planstate, &wrapper);
+}
+
+void
+mgrepl_locks_note_row(Relation rel, const ItemPointerData *tid, LockTupleMode mode)
+{
+	if (mgrepl_ddl_is_replicated_here() && mgrepl_locks_may_travel(rel))
+		note_row(rel, tid, mgrepl_locks_strength_of_mode(mode));
+}
+
+/* A direct check does not reveal its constraint, so all checks that find a row of this table count. */
+void
+mgrepl_locks_note_referenced(Relation rel, const ItemPointerData *tid)
+{
+	if (MG_HAS_DIRECT_KEY_CHECKS && mgrepl_ddl_is_replicated_here() &&
+		mgrepl_locks_may_travel(rel) && mgrepl_capture_is_installed(rel) &&
+		mgrepl_keys_referenced_by_settings(mgrepl_relation_get(rel)->keys))
+		note_row(rel, tid, MG_KEY_KEY_SHARE);
 }
 
 /*
@@ -479,10 +493,8 @@ note_unsent_rows(void)
 	{
 		const MgUnsentRow *row = &unsent.rows[i];
 		MgLockedTable *table = table_entry(row->relid, row->file);
-		mg_key_strength strength = MG_KEY_UPDATE;
+		mg_key_strength strength = mgrepl_locks_strength_of_mode(row->mode);
 
-		while (tuple_modes[strength] != row->mode)
-			strength--;
 		if (strength == MG_KEY_KEY_SHARE)
 			mgrepl_unsent_note();
 		else if (make_room(table))

@@ -32,8 +32,11 @@
 /* After ExecutorStart: notes the rows that the query will lock. */
 extern void mgrepl_locks_watch(QueryDesc *query);
 
-/* The check of a foreign key: what it finds, or does not, has keys by itself (pg/capture/keys.h). */
-extern bool mgrepl_locks_is_foreign_key_check(const QueryDesc *query);
+/* Notes a row that a statement has locked explicitly, but without a LockRows node. */
+extern void mgrepl_locks_note_row(Relation rel, const ItemPointerData *tid, LockTupleMode mode);
+
+/* Notes a row that the check of a foreign key has locked, if other nodes might not find it. */
+extern void mgrepl_locks_note_referenced(Relation rel, const ItemPointerData *tid);
 
 /* After LOCK TABLE, from the one ProcessUtility hook. */
 extern void mgrepl_locks_note_tables(const LockStmt *stmt);
@@ -56,6 +59,23 @@ mgrepl_locks_strength(RowMarkType type)
 			break;
 	}
 	return MG_KEY_KEY_SHARE;
+}
+
+static inline mg_key_strength
+mgrepl_locks_strength_of_mode(LockTupleMode mode)
+{
+	switch (mode)
+	{
+		case LockTupleKeyShare:
+			return MG_KEY_KEY_SHARE;
+		case LockTupleShare:
+			return MG_KEY_SHARE;
+		case LockTupleNoKeyExclusive:
+			return MG_KEY_NO_KEY_UPDATE;
+		case LockTupleExclusive:
+			break;
+	}
+	return MG_KEY_UPDATE;
 }
 
 static inline bool

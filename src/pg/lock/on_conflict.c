@@ -17,6 +17,7 @@
 #include "pg/patch/heap_callbacks.h"
 #include "pg/patch/plan_nodes.h"
 #include "pg/util/compat.h"
+#include "pg/util/guc.h"
 
 typedef struct Upsert
 {
@@ -25,6 +26,7 @@ typedef struct Upsert
 	ModifyTableState *modify;
 	ExecProcNodeMtd run;		/* the wrapped function */
 	bool		awaits_existing;	/* it waits for the writers of a row that it finds */
+	bool		locks_selected; /* it has DO SELECT with a locking clause */
 	bool		has_conflicted; /* its last speculative insertion was withdrawn */
 
 	/* During a speculative insertion */
@@ -88,24 +90,36 @@ forget_upsert(void *arg)
 }
 
 /*
- * Wraps the node if it has ON CONFLICT.  DO UPDATE locks the existing row, and starts again if that
- * has changed.  It needs a separate wait only above READ COMMITTED, where it would fail instead.
+ * Returns true if the action needs no separate wait for the writers of the existing row.  It locks
+ * the row, and starts again if that has changed.  Above READ COMMITTED it would fail instead.  FOR
+ * KEY SHARE does not wait for an update that frees a value of a partial or expression index.
  */
+static bool
+waits_by_row_lock(const ModifyTable *plan)
+{
+	return !IsolationUsesXactSnapshot() &&
+		(plan->onConflictAction == ONCONFLICT_UPDATE || MgDoSelectStrength(plan) >= LCS_FORSHARE);
+}
+
+/* Wraps the node if it has ON CONFLICT.  Optimistic mode only needs to know of explicit locks. */
 static void
 watch_node(PlanState *node)
 {
-	OnConflictAction action;
+	const ModifyTable *plan;
+	bool		locks_selected;
 	Upsert	   *upsert;
 
 	if (node == NULL || !IsA(node, ModifyTableState))
 		return;
-	action = ((const ModifyTable *) node->plan)->onConflictAction;
-	if (action == ONCONFLICT_NONE)
+	plan = (const ModifyTable *) node->plan;
+	locks_selected = MgDoSelectStrength(plan) != LCS_NONE;
+	if (plan->onConflictAction == ONCONFLICT_NONE || !(mgrepl_is_transparent() || locks_selected))
 		return;
 	upsert = MemoryContextAllocZero(node->state->es_query_cxt, sizeof(Upsert));
 	upsert->end = (MemoryContextCallback) {.func = forget_upsert,.arg = upsert};
 	upsert->modify = (ModifyTableState *) node;
-	upsert->awaits_existing = action == ONCONFLICT_NOTHING || IsolationUsesXactSnapshot();
+	upsert->awaits_existing = !waits_by_row_lock(plan);
+	upsert->locks_selected = locks_selected;
 	mgrepl_arbiters_copy(upsert->modify);
 	MemoryContextRegisterResetCallback(node->state->es_query_cxt, &upsert->end);
 	dlist_push_head(&upserts.started, &upsert->link);
@@ -168,6 +182,18 @@ mgrepl_on_conflict_fetch(struct IndexFetchTableData *scan, ItemPointer tid, Snap
 	*tid = start;
 	*call_again = false;
 	return mgrepl_heap.index_fetch_tuple(scan, tid, snapshot, row, call_again, all_dead);
+}
+
+/* A function of the statement can lock rows too, but not into the slot of the existing row. */
+bool
+mgrepl_on_conflict_selects(Relation rel, const TupleTableSlot *row)
+{
+	const ResultRelInfo *target;
+
+	if (likely(upserts.running == NULL) || !upserts.running->locks_selected)
+		return false;
+	target = find_target(upserts.running->modify, rel);
+	return target != NULL && target->ri_onConflict->oc_Existing == row;
 }
 
 /* ---- no row is found ---- */

@@ -14,13 +14,16 @@
 #include "access/tableam.h"
 #include "executor/execdesc.h"
 
-/* Call after ExecutorStart() in transparent mode.  The functions below act only in such queries. */
+/* Call after ExecutorStart().  The functions below act only in such queries. */
 extern void mgrepl_on_conflict_watch(QueryDesc *query);
 
 /* Calls the heap's index_fetch_tuple. */
 extern bool mgrepl_on_conflict_fetch(struct IndexFetchTableData *scan, ItemPointer tid,
 									 Snapshot snapshot, TupleTableSlot *row, bool *call_again,
 									 bool *all_dead);
+
+/* Is the heap asked to lock a row into this slot by DO SELECT FOR UPDATE, or a similar clause? */
+extern bool mgrepl_on_conflict_selects(Relation rel, const TupleTableSlot *row);
 
 /* Call when a speculative insertion has locked its values, and when it is complete. */
 extern void mgrepl_on_conflict_before_insert(Relation rel, TupleTableSlot *row);

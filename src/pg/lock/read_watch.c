@@ -87,6 +87,17 @@ scan_by_key(Watch *watch)
 	return row;
 }
 
+/*
+ * Returns false if the last proposed row was certainly written.  The count of rows cannot tell for
+ * an INSERT in a WITH clause, which counts none, or for DO SELECT, which counts existing ones too.
+ */
+static bool
+may_have_skipped(const Watch *watch)
+{
+	return !watch->insert->canSetTag || watch->node->state->es_processed <= watch->processed ||
+		MgIsDoSelect(((const ModifyTable *) watch->insert->ps.plan)->onConflictAction);
+}
+
 /* The last proposed row was not written.  That depends on the row that it conflicted with. */
 static void
 record_skipped(const Watch *watch)
@@ -124,9 +135,7 @@ execute_watched(PlanState *node)
 	Watch	   *watch = entry->watch;
 	TupleTableSlot *row;
 
-	/* An INSERT in a WITH clause does not count its rows, so they all count as skipped. */
-	if (!TupIsNull(watch->proposed) &&
-		(!watch->insert->canSetTag || node->state->es_processed <= watch->processed))
+	if (!TupIsNull(watch->proposed) && may_have_skipped(watch))
 		record_skipped(watch);
 
 	row = watch->probes != NULL ? scan_by_key(watch) : watch->execute(node);

@@ -29,6 +29,7 @@
 #include "pg/lock/row_locks.h"
 #include "pg/node/counters.h"
 #include "pg/node/shmem.h"
+#include "pg/patch/foreign_keys.h"
 #include "pg/patch/heap_callbacks.h"
 #include "pg/shortcut/choose.h"
 #include "pg/shortcut/unlocked.h"
@@ -363,23 +364,6 @@ mgrepl_row_locks_await_values(Relation rel, TupleTableSlot *row, const List *arb
 
 /* ---- locking ---- */
 
-static mg_key_strength
-strength_of(LockTupleMode mode)
-{
-	switch (mode)
-	{
-		case LockTupleKeyShare:
-			return MG_KEY_KEY_SHARE;
-		case LockTupleShare:
-			return MG_KEY_SHARE;
-		case LockTupleNoKeyExclusive:
-			return MG_KEY_NO_KEY_UPDATE;
-		case LockTupleExclusive:
-			break;
-	}
-	return MG_KEY_UPDATE;
-}
-
 /* Lists the row's names, and returns the first: 0 if it is deleted or no other node can find it. */
 static mg_row_key
 key_of_newest(MgRowLocks *work, ItemPointerData tid, mg_key_strength strength)
@@ -463,13 +447,12 @@ mgrepl_row_locks_lock(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTab
 	uint32		mark = Min(held.mark, mgrepl_held_locks_mark());
 	TM_Result	result;
 	MgRowLocks	work;
-	bool		checks_key = mode == LockTupleKeyShare && InNoForceRLSOperation();
+	mg_key_strength strength = mgrepl_locks_strength_of_mode(mode);
 
 	adopted = no_name;
 	while (begin_work(&work, rel))
 	{
-		bool		granted = lock_newest(&work, *tid, strength_of(mode), policy == LockWaitBlock,
-										  held);
+		bool		granted = lock_newest(&work, *tid, strength, policy == LockWaitBlock, held);
 
 		held = no_name;
 		end_work(&work);
@@ -494,14 +477,14 @@ mgrepl_row_locks_lock(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTab
 	}
 	mgrepl_takeover_enter(rel);
 	result = mgrepl_heap.tuple_lock(rel, tid, snapshot, row, command, mode, policy, flags, failure);
-	if (result == TM_Ok && !checks_key)
+	if (result == TM_Ok && !mgrepl_foreign_key_is_lock(mode))
 		mgrepl_unsent_row_locked(rel, &row->tts_tid, mode);
 
 	/* A transaction of this node may have changed the key while the heap waited for it. */
 	if (result == TM_Ok && failure->traversed && policy == LockWaitBlock &&
 		begin_work(&work, rel))
 	{
-		(void) lock_newest(&work, row->tts_tid, strength_of(mode), true, no_name);
+		(void) lock_newest(&work, row->tts_tid, strength, true, no_name);
 		end_work(&work);
 	}
 	return release_if_gone(result, mark);

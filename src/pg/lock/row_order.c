@@ -28,6 +28,7 @@
 #include "pg/lock/row_locks.h"
 #include "pg/lock/row_order.h"
 #include "pg/lock/row_sort.h"
+#include "pg/patch/foreign_keys.h"
 #include "pg/patch/plan_nodes.h"
 #include "pg/shortcut/analysis.h"
 #include "pg/util/compat.h"
@@ -387,7 +388,7 @@ mgrepl_row_order_watch(QueryDesc *query)
 	MemoryContext caller;
 
 	if (!MgHasResultRelations(query->plannedstmt) &&
-		(query->plannedstmt->rowMarks == NIL || mgrepl_locks_is_foreign_key_check(query)))
+		(query->plannedstmt->rowMarks == NIL || mgrepl_foreign_key_is_query(query)))
 		return;
 	caller = MemoryContextSwitchTo(query->estate->es_query_cxt);
 	(void) watch_node(query->planstate, &(Place) {.top = query->planstate});

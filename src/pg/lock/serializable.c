@@ -54,7 +54,6 @@
 #include "pg/catalog/ddl_reach.h"
 #include "pg/catalog/local_objects.h"
 #include "pg/lock/deferrable.h"
-#include "pg/lock/locks.h"
 #include "pg/lock/open_writers.h"
 #include "pg/lock/read_set.h"
 #include "pg/lock/read_watch.h"
@@ -65,6 +64,7 @@
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
 #include "pg/node/upgrade.h"
+#include "pg/patch/foreign_keys.h"
 #include "pg/submit/handover.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/reserved.h"
@@ -279,8 +279,19 @@ mgrepl_serializable_query(QueryDesc *query)
 	if (!has_begun() || !counts())
 		return;
 	mgrepl_read_watch(query,
-					  mgrepl_locks_is_foreign_key_check(query) ? MG_READ_IF_ABORTED : MG_READ_ALWAYS,
+					  mgrepl_foreign_key_is_query(query) ? MG_READ_IF_ABORTED : MG_READ_ALWAYS,
 					  may_use_row_keys());
+}
+
+/* The check does not reveal its value, so the read covers the table. */
+void
+mgrepl_serializable_direct_check(Oid relid)
+{
+	MgReadTable *table = has_begun() && counts() ?
+		mgrepl_read_set_table(relid, get_rel_relkind(relid)) : NULL;
+
+	if (table != NULL)
+		mgrepl_read_set_add_whole(table, MG_READ_IF_ABORTED);
 }
 
 /* A plan depends on each function that is not PostgreSQL's own.  Without parallel mode its leader does all the work. */

@@ -38,6 +38,9 @@ extern void mgrepl_serializable_large_object(void);
 extern void mgrepl_serializable_query(QueryDesc *query);
 extern void mgrepl_serializable_table(Oid relid);
 
+/* Records that a foreign key is checked against this table without a query. */
+extern void mgrepl_serializable_direct_check(Oid relid);
+
 /* The plan to execute in its place.  What a user's function reads in a parallel worker would not be known, so it gets none. */
 extern PlannedStmt *mgrepl_serializable_plan(PlannedStmt *plan);
 

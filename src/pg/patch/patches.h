@@ -22,6 +22,7 @@
 	X(ERROR_FIELDS, error_fields) \
 	X(ERROR_TEXTS, error_texts) \
 	X(FDW_PLANS, fdw_plans) \
+	X(FOREIGN_KEYS, foreign_keys) \
 	X(GUC_RECORDS, guc_records) \
 	X(HEAP_CALLBACKS, heap_callbacks) \
 	X(HELD_INTERRUPTS, held_interrupts) \

@@ -316,7 +316,7 @@ mgrepl_probe_error_texts(void)
 	ExecutorStart_hook = recognize_query;
 	(void) mgrepl_probe_sql("ALTER TABLE t ADD FOREIGN KEY (b) REFERENCES t");
 	MG_PROBE_EXPECT(seen.table_check, "the validation of a foreign key was not recognized");
-	(void) mgrepl_probe_sql("INSERT INTO t VALUES (4, 1)");
+	(void) mgrepl_probe_sql("DELETE FROM t WHERE a = 3");
 	MG_PROBE_EXPECT(seen.row_check, "the check of a foreign key was not recognized");
 	for (size_t i = 0; i < lengthof(cases); i++)
 	{

@@ -1,5 +1,6 @@
 /*
- * pg/self_test/executor.c - probes for built-in functions, the heap, plan nodes, COPY and counters.
+ * pg/self_test/executor.c - probes for built-in functions, the heap, foreign keys, plan nodes, COPY
+ * and counters.
  */
 #include "postgres.h"
 
@@ -15,6 +16,7 @@
 #include "pg/patch/arbiters.h"
 #include "pg/patch/builtins.h"
 #include "pg/patch/copy_from.h"
+#include "pg/patch/foreign_keys.h"
 #include "pg/patch/heap_callbacks.h"
 #include "pg/patch/plan_nodes.h"
 #include "pg/patch/row_counts.h"
@@ -102,6 +104,77 @@ mgrepl_probe_heap_callbacks(void)
 		mgrepl_heap = original;
 		MG_PROBE_EXPECT(is_trapped, "a statement bypassed heap callback %s", cases[i].name);
 	}
+}
+
+/* ---- foreign keys ---- */
+
+static struct
+{
+	TableAmRoutine heap;
+	Oid			table;
+	Snapshot	snapshot;		/* of the last check that was announced */
+	int			n_announced;
+	int			n_locked;		/* by announced checks, with their snapshots */
+}			checks;
+
+static void
+see_check_query(QueryDesc *query, int flags)
+{
+	if (mgrepl_foreign_key_is_query(query))
+	{
+		checks.snapshot = query->snapshot;
+		checks.n_announced++;
+	}
+	standard_ExecutorStart(query, flags);
+}
+
+static bool
+see_direct_check(MG_PERMISSION_PARAMETERS)
+{
+	if (mgrepl_foreign_key_is_direct(rtable))
+	{
+		MG_PROBE_EXPECT(MG_HAS_DIRECT_KEY_CHECKS &&
+						linitial_node(RangeTblEntry, rtable)->relid == checks.table,
+						"something else was taken for the check of a foreign key");
+		checks.snapshot = GetActiveSnapshot();
+		checks.n_announced++;
+	}
+	return true;
+}
+
+static TM_Result
+see_check_lock(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTableSlot *row,
+			   CommandId command, LockTupleMode mode, LockWaitPolicy policy, uint8 flags,
+			   TM_FailureData *failure)
+{
+	if (mgrepl_foreign_key_is_lock(mode) && snapshot == checks.snapshot)
+		checks.n_locked++;
+	checks.snapshot = NULL;
+	return checks.heap.tuple_lock(rel, tid, snapshot, row, command, mode, policy, flags, failure);
+}
+
+/* Each of three new references must be announced, and must then lock its row. */
+void
+mgrepl_probe_foreign_keys(void)
+{
+	ErrorData  *error;
+
+	memset(&checks, 0, sizeof(checks));
+	checks.table = mgrepl_probe_table();
+	(void) mgrepl_probe_sql("CREATE TEMP TABLE c (a int REFERENCES t DEFERRABLE)");
+	ExecutorStart_hook = see_check_query;
+	ExecutorCheckPerms_hook = see_direct_check;
+	checks.heap = mgrepl_heap;
+	mgrepl_heap.tuple_lock = see_check_lock;
+	error = mgrepl_probe_error("INSERT INTO c VALUES (1), (2); SET CONSTRAINTS ALL DEFERRED;"
+							   "UPDATE c SET a = 3 WHERE a = 1; SET CONSTRAINTS ALL IMMEDIATE");
+	mgrepl_heap = checks.heap;
+	if (error != NULL)
+		ReThrowError(error);
+	MG_PROBE_EXPECT(checks.n_announced == 3, "%d of 3 checks of a foreign key were recognized",
+					checks.n_announced);
+	MG_PROBE_EXPECT(checks.n_locked == 3, "%d of 3 checks of a foreign key locked their row",
+					checks.n_locked);
 }
 
 /* ---- plan nodes ---- */

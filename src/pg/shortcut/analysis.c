@@ -525,10 +525,9 @@ add_conflicting_rows(Analysis *analysis, const ModifyTable *plan, Relation rel, 
 
 /* Returns the trigger events that the command can cause. */
 static int
-events_of(const Analysis *analysis, const ModifyTable *plan)
+events_of(const ModifyTable *plan, bool moves_rows)
 {
-	if (plan->operation == CMD_MERGE || plan->onConflictAction != ONCONFLICT_NONE ||
-		mgrepl_updates_partition_key(analysis->statement, plan))
+	if (plan->operation == CMD_MERGE || plan->onConflictAction != ONCONFLICT_NONE || moves_rows)
 		return ANY_TRIGGER_EVENT;
 	return plan->operation == CMD_INSERT ? TRIGGER_TYPE_INSERT :
 		plan->operation == CMD_UPDATE ? TRIGGER_TYPE_UPDATE : TRIGGER_TYPE_DELETE;
@@ -564,24 +563,24 @@ traits_of_routing(const ModifyTable *plan)
 }
 
 static bool
-examine_target(Analysis *analysis, const ModifyTable *plan, int nth, Relation rel)
+examine_target(Analysis *analysis, const ModifyTable *plan, int events, int nth, Relation rel)
 {
 	bool		sets_key;
 
 	if (rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE)
 		return add_traits(analysis,
-						  traits_of_routing(plan) | traits_of_triggers(rel, events_of(analysis, plan), true));
+						  traits_of_routing(plan) | traits_of_triggers(rel, events, true));
 	if (examine_storage(analysis, rel, plan->operation != CMD_DELETE))
 		return true;
 	sets_key = may_set_key(plan, nth, rel);
-	return add_traits(analysis, traits_of_triggers(rel, events_of(analysis, plan), sets_key)) ||
+	return add_traits(analysis, traits_of_triggers(rel, events, sets_key)) ||
 		(analysis->regions != NULL && !add_conflicting_rows(analysis, plan, rel, sets_key) &&
 		 add_traits(analysis, MG_TRAIT_NO_REGION));
 }
 
 /* The statement triggers of a parent fire, although only its children are targets. */
 static uint32
-traits_of_parent(const Analysis *analysis, const ModifyTable *plan)
+traits_of_parent(const Analysis *analysis, const ModifyTable *plan, bool moves_rows)
 {
 	Relation	parent;
 	uint32		traits;
@@ -589,9 +588,9 @@ traits_of_parent(const Analysis *analysis, const ModifyTable *plan)
 	if (plan->rootRelation == 0)
 		return 0;
 	parent = open_table(analysis, plan->rootRelation);
-	traits = traits_of_triggers(parent, events_of(analysis, plan), plan->operation != CMD_UPDATE);
+	traits = traits_of_triggers(parent, events_of(plan, moves_rows), plan->operation != CMD_UPDATE);
 	if (parent->rd_rel->relkind == RELKIND_PARTITIONED_TABLE &&
-		(plan->operation == CMD_MERGE || mgrepl_updates_partition_key(analysis->statement, plan)))
+		(plan->operation == CMD_MERGE || moves_rows))
 		traits |= traits_of_routing(plan);
 	table_close(parent, NoLock);
 	return traits;
@@ -600,7 +599,8 @@ traits_of_parent(const Analysis *analysis, const ModifyTable *plan)
 static bool
 examine_write(Analysis *analysis, const ModifyTable *plan)
 {
-	uint32		traits = traits_of_parent(analysis, plan);
+	bool		moves_rows = mgrepl_updates_partition_key(analysis->statement, plan);
+	uint32		traits = traits_of_parent(analysis, plan, moves_rows);
 	ListCell   *cell;
 
 	if (&plan->plan != analysis->statement->planTree)
@@ -615,7 +615,8 @@ examine_write(Analysis *analysis, const ModifyTable *plan)
 	foreach(cell, plan->resultRelations)
 	{
 		Relation	rel = open_table(analysis, lfirst_int(cell));
-		bool		is_ruled_out = examine_target(analysis, plan, foreach_current_index(cell), rel);
+		bool		is_ruled_out = examine_target(analysis, plan, events_of(plan, moves_rows),
+												  foreach_current_index(cell), rel);
 
 		table_close(rel, NoLock);
 		if (is_ruled_out)

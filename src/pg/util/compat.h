@@ -728,6 +728,27 @@ MgCopyDefault(CopyFromState copy, int column)
 #define MgSharedReadTime(usage)	((usage).blk_read_time)
 #endif
 
+/* Can a foreign key be checked without a query?  See pg/patch/foreign_keys.h. */
+#define MG_HAS_DIRECT_KEY_CHECKS	(PG_VERSION_NUM >= 190000)
+
+/* The parameters of ExecutorCheckPerms_hook */
+#if PG_VERSION_NUM >= 160000
+#define MG_PERMISSION_PARAMETERS	List *rtable, List *permissions, bool raises_error
+#define MG_PERMISSION_ARGUMENTS		rtable, permissions, raises_error
+#else
+#define MG_PERMISSION_PARAMETERS	List *rtable, bool raises_error
+#define MG_PERMISSION_ARGUMENTS		rtable, raises_error
+#endif
+
+/* ON CONFLICT DO SELECT.  The second macro takes a ModifyTable, and is LCS_NONE for other actions. */
+#if PG_VERSION_NUM >= 190000
+#define MgIsDoSelect(action)		((action) == ONCONFLICT_SELECT)
+#define MgDoSelectStrength(plan)	((plan)->onConflictLockStrength)
+#else
+#define MgIsDoSelect(action)		false
+#define MgDoSelectStrength(plan)	LCS_NONE
+#endif
+
 /* Does ANALYZE of a parent also analyze its inheritance children? */
 #define MG_ANALYZES_CHILDREN	(PG_VERSION_NUM >= 180000)
 

@@ -132,6 +132,8 @@ my $upsert = 'INSERT INTO account (id) VALUES (1) ON CONFLICT (id) DO UPDATE SET
 same('INSERT INTO account (id) VALUES (1) ON CONFLICT (note) DO NOTHING', '42P10');
 refused("$upsert random()", qr/only the query node/);
 refused("$upsert (SELECT 1)", qr/subqueries/);
+refused('INSERT INTO account (id) VALUES (1) ON CONFLICT (id) DO SELECT RETURNING id', qr/DO SELECT/)
+  if (`pg_config --version` =~ /(\d+)/)[0] >= 19;
 refused("$upsert 1 RETURNING xmax = 0", qr/xmax/);
 refused("BEGIN; CREATE TRIGGER t BEFORE UPDATE ON account FOR EACH ROW
 	EXECUTE FUNCTION suppress_redundant_updates_trigger(); $upsert 1", qr/triggers/);
