@@ -49,7 +49,7 @@ hide_capture(List *relations)
 
 		for (int i = 0; info->ri_TrigInstrument != NULL && i < info->ri_TrigDesc->numtriggers; i++)
 			if (mgrepl_capture_is_trigger(&info->ri_TrigDesc->triggers[i]))
-				memset(&info->ri_TrigInstrument[i], 0, sizeof(Instrumentation));
+				memset(&info->ri_TrigInstrument[i], 0, sizeof(*info->ri_TrigInstrument));
 	}
 }
 
