@@ -579,7 +579,8 @@ on_emit_log(ErrorData *edata)
 		mgrepl_deadlock_on_message(edata);
 		mgrepl_error_names_on_message(edata);
 		mgrepl_missing_objects_on_message(edata);
-		if (mgrepl_cancel_forward(edata) || !mgrepl_bfabort_on_message(edata))
+		if (mgrepl_login_drops_message(edata) || mgrepl_cancel_forward(edata) ||
+			!mgrepl_bfabort_on_message(edata))
 		{
 			edata->output_to_server = false;
 			return;

@@ -41,4 +41,12 @@ mgrepl_error_rename(ErrorData *edata, char *message, char *schema, char *constra
 	edata->constraint_name = constraint;
 }
 
+/* Keeps a warning from the client. */
+static inline void
+mgrepl_error_withhold(ErrorData *edata)
+{
+	if (!mgrepl_patch_is_disabled(MG_PATCH_ERROR_FIELDS))
+		edata->output_to_client = false;
+}
+
 #endif							/* MGREPL_PATCH_ERROR_FIELDS_H */

@@ -181,6 +181,13 @@ mgrepl_error_is_unmatched_cancel(const ErrorData *error)
 		equals(error->message_id, MG_TEXT_CANCEL_PID);
 }
 
+/* The start-up check does not search for this name, because only recent versions have it. */
+bool
+mgrepl_error_is_login_warning(const ErrorData *error)
+{
+	return equals(error->funcname, "EmitConnectionWarnings");
+}
+
 bool
 mgrepl_error_is_system_call(const ErrorData *error)
 {

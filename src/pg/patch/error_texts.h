@@ -32,6 +32,9 @@ extern bool mgrepl_error_names_temp_schema(const ErrorData *error);
 /* ALTER TABLE ... CLUSTER ON did not find its index, or cannot use it. */
 extern bool mgrepl_error_is_cluster_on(const ErrorData *error);
 
+/* A warning about the password of a login, from PostgreSQL 19 on.  Test 229 provokes it. */
+extern bool mgrepl_error_is_login_warning(const ErrorData *error);
+
 /* The log message for a cancel request that matches no session.  Test 294 provokes it. */
 extern bool mgrepl_error_is_unmatched_cancel(const ErrorData *error);
 

@@ -30,10 +30,13 @@
 #include "pg/node/final_error.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
+#include "pg/patch/error_fields.h"
+#include "pg/patch/error_texts.h"
 #include "pg/submit/login.h"
 #include "pg/submit/read_index.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/ready.h"
+#include "sst/invitation.h"
 
 /* The notifier checks less often the longer a login is pending, but at least at this interval. */
 #define POLL_MAX_MS		100
@@ -312,6 +315,16 @@ describe_login(const Port *port)
 		ReleaseSysCache(row);
 	}
 	return login;
+}
+
+bool
+mgrepl_login_drops_message(ErrorData *edata)
+{
+	if (!mgrepl_error_is_login_warning(edata) || MyProcPort == NULL ||
+		strncmp(MyProcPort->user_name, MG_LOGIN_PREFIX, strlen(MG_LOGIN_PREFIX)) != 0)
+		return false;
+	mgrepl_error_withhold(edata);
+	return true;
 }
 
 void

@@ -46,6 +46,12 @@ extern void mgrepl_login_check_current(void);
  */
 extern void mgrepl_login_require(void);
 
+/*
+ * For emit_log_hook.  Returns true for the warning that the password of an invitation expires soon,
+ * and keeps it from the client.  Such a password is short-lived by design.
+ */
+extern bool mgrepl_login_drops_message(ErrorData *edata);
+
 /* ---- in the notifier ---- */
 
 /*
