@@ -109,6 +109,7 @@ has_relative_path(char *const *argv)
 static char **
 own_arguments(void)
 {
+	static const char *const files[] = {"config_file", "hba_file", "ident_file", "hosts_file"};
 	static char bytes[65536];
 	char	  **argv;
 	int			argc = 0;
@@ -121,7 +122,7 @@ own_arguments(void)
 		return NULL;
 	for (ssize_t i = 0; i < n; i++)
 		argc += bytes[i] == '\0';
-	argv = malloc((argc + 10) * sizeof(char *));
+	argv = malloc((argc + 2 + 2 * lengthof(files) + 1) * sizeof(char *));
 	if (argv == NULL)
 		return NULL;
 	argc = 0;
@@ -133,12 +134,15 @@ own_arguments(void)
 	{
 		argv[argc++] = "-D";
 		argv[argc++] = DataDir;
-		argv[argc++] = "-c";
-		argv[argc++] = psprintf("config_file=%s", ConfigFileName);
-		argv[argc++] = "-c";
-		argv[argc++] = psprintf("hba_file=%s", HbaFileName);
-		argv[argc++] = "-c";
-		argv[argc++] = psprintf("ident_file=%s", IdentFileName);
+		for (int i = 0; i < lengthof(files); i++)
+		{
+			const char *path = GetConfigOption(files[i], true, false);
+
+			if (path == NULL)
+				continue;		/* hosts_file is new in PostgreSQL 19 */
+			argv[argc++] = "-c";
+			argv[argc++] = psprintf("%s=%s", files[i], path);
+		}
 		argv[argc] = NULL;
 	}
 	return argv;
