@@ -21,6 +21,7 @@
 #include "parser/analyze.h"
 #include "storage/ipc.h"
 #include "tcop/utility.h"
+#include "utils/snapmgr.h"
 
 #include "pg/admin/cancel.h"
 #include "pg/admin/compare_rows.h"
