@@ -15,6 +15,7 @@ plan skip_all => 'needs PostgreSQL 19' if $major < 19;
 my $c = MgCluster->new(
 	nodes => 3,
 	calm  => 1,
+	conf  => $MgCluster::transfer_conf . "mgrepl.drain_grace = 0\n",
 	setup => q{
 CREATE TABLE t (id int PRIMARY KEY, v int);
 CREATE TABLE numbered (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, v int);
