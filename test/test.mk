@@ -46,6 +46,11 @@ test-pgbackrest:
 	@bash test/deps test pgbackrest
 	@TESTS=test/backup/pgbackrest.pl bash test/run
 
+.PHONY: test-extensions
+
+test-extensions:
+	@bash test/extensions/run
+
 .PHONY: test-pools
 
 test-pools:

@@ -229,9 +229,9 @@ sub new
 	%$self = (%$self, %{ ref $layout ? $layout : $all{ $layout // 'three' } }, commands => []);
 	push @clusters, $self;
 	$self->_add_machine for $self->members;
-	my @tokens = $self->must(1, 'init', $self->place(1), '--node-name=n1',
+	my @tokens = $self->must(1, 'init', (map { "--set=$_" } has_cron() ? @cron_settings : ()),
+		$self->place(1), '--node-name=n1',
 		$self->others(1) ? '--invite=' . join(',', map { "n$_" } $self->others(1)) : (),
-		(map { "--set=$_" } has_cron() ? @cron_settings : ()),
 		qw(-- --no-sync), $self->{remote_logins} ? '--auth=trust' : '--auth-local=trust')
 	  =~ /join (\S+)/g;
 	mkdir $volume or croak "$volume: $!";
