@@ -102,7 +102,7 @@ $_->quit for $first, $later;
 
 # ---- failover ----
 
-$c->fail_over($c->leader(1), sub { write_on(@_); $c->sql($_[0], 'VACUUM items') });
+$c->fail_over($c->main->leader(1), sub { write_on(@_); $c->sql($_[0], 'VACUUM items') });
 write_on($c->members);
 check_neighbors('after a failover');
 $c->agree('at the end');

@@ -1,4 +1,4 @@
-# PostGIS with topology and raster: writes on every node, a failover, and both kinds of copy.
+# PostGIS with topology and raster: writes on every node, a failover, and a join.
 
 use strict;
 use warnings;
@@ -90,7 +90,6 @@ sub check_queries
 		join("\n", 'POINT(0 0)', "$rounds|40001", "$rounds|" . 10 * $rounds,
 			$rounds * ($rounds + 1) / 2 . '|t', 225 * $rounds, 0),
 		"$when: shapes, rasters and the topology are complete");
-	$c->agree($when);
 	return;
 }
 
@@ -100,9 +99,10 @@ $c->sql(1, q{SELECT AddRasterConstraints('tiles'::name, 'rast'::name, 'srid', 'p
 $c->sql(3, 'CLUSTER places USING places_geom; ANALYZE');
 check_queries('after writes on all nodes');
 
-$c->fail_over($c->leader(1), \&write_on);
-$c->replace_machine(3);
+$c->fail_over($c->main->leader(1), \&write_on);
+$c->main->replace_machine(3);
 write_on($c->members);
 check_queries('after a failover and a join');
+$c->agree('at the end');
 
 done_testing();

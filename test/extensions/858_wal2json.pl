@@ -14,7 +14,7 @@ MgLogs::expect(qr/has no copy of cluster slot/);
 
 # Recent minor releases load only the output plugins that are listed.
 my ($parameters) = run_command([qw(postgres --describe-config)]);
-my @settings = ('wal_level=logical',
+my @settings = ('wal_level=logical', 'max_slot_wal_keep_size=1GB',
 	$parameters =~ /^output_plugin_libraries\t/m ? 'output_plugin_libraries=wal2json' : ());
 my $c = MgExtensions->create(@settings);
 
@@ -98,5 +98,79 @@ for my $version (1, 2)
 	is_deeply(without_empty(receive($c->node($version), @request)), $expected,
 		"format $version: node $version sends the same");
 }
+
+# ---- failover: a consumer with a host list reconnects by itself ----
+
+$c->sql(3, q{SELECT pg_create_logical_replication_slot('cluster_events', 'wal2json')});
+my $first = $c->main->leader(1);
+my @nodes = map { $c->node($_) } $first, $c->others($first);
+my $hosts = sprintf 'dbname=shop host=%s port=%s', join(',', map { $_->host } @nodes),
+  join(',', map { $_->port } @nodes);
+my ($out, $err) = ('', '');
+my $consumer = IPC::Run::start(
+	[ 'pg_recvlogical', '-d', $hosts, qw(-S cluster_events --start -f - -o include-lsn=1) ],
+	'>', \$out, '2>', \$err);
+END { local $? = 0; $consumer->kill_kill if $consumer; }
+
+sub transactions { return map { decode_json($_) } $out =~ /^(\{.*\})\n/mg; }
+
+sub changes
+{
+	my ($schema) = @_;
+	return grep { ($_->{schema} // '') =~ $schema } map { @{ $_->{change} } } transactions();
+}
+
+my $written = 0;
+
+sub write_on
+{
+	my (@writers) = @_;
+	for my $i (@writers)
+	{
+		$c->sql($i, join ';', map { 'INSERT INTO events (n) VALUES (' . ++$written . ')' } 1 .. 10);
+	}
+	return;
+}
+
+sub wait_for_last
+{
+	return MgCluster::wait_for("event $written", sub {
+		$consumer->pump_nb;
+		return grep { $_->{columnvalues}[1] == $written } changes(qr/^public$/);
+	});
+}
+
+write_on($c->members);
+wait_for_last();
+
+# These commits are on their way to the consumer when its node fails.
+$consumer->signal('STOP');
+write_on($c->members);
+$c->fail_over($first, sub { write_on(@_); $consumer->signal('CONT'); wait_for_last() });
+write_on($c->members);
+wait_for_last();
+like($err, qr/disconnected/, 'the consumer has changed nodes');
+
+# A consumer recognizes a repeated transaction by its position.
+my %seen;
+is_deeply(
+	[ map { $_->{columnvalues}[1] } map { @{ $_->{change} } } grep { !$seen{ $_->{nextlsn} }++ } transactions() ],
+	[ 1 .. $written ], 'each commit arrives, in order, with the same position from every node');
+is(scalar changes(qr/^(?!public$)/), 0, 'the failover adds nothing to the stream');
+
+# ---- commit tokens are rows of an ordinary table ----
+
+$c->sql(1, 'CREATE EXTENSION mgrepl; SELECT mgrepl.enable_commit_tokens()');
+$c->sql(2, q{SELECT pg_create_logical_replication_slot('cluster_tokens', 'wal2json')});
+$c->sql($_, 'BEGIN; SELECT mgrepl.commit_token(); INSERT INTO events (n) VALUES (' . ++$written . '); COMMIT')
+  for $c->members;
+$c->sql(1, q{SELECT pg_logical_emit_message(true, 'app', 'end')});
+wait_for_last();
+is(scalar(grep { $_->{kind} eq 'insert' && $_->{columnvalues}[0] > 0 } changes(qr/^mgrepl_tokens$/)),
+	3, 'tokens arrive as inserts');
+is_deeply(
+	[ map { $_->{table} // () } map { @{ $_->{change} } }
+		  receive($c->node(3), 'cluster_tokens', 'end', 'filter-tables=mgrepl_tokens.*') ],
+	[ ('events') x 3 ], 'filter-tables omits them');
 
 done_testing();

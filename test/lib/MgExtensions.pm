@@ -1,7 +1,7 @@
 # MgExtensions - the cluster of the tests in test/extensions.
 #
 # mgreplctl init and join create three nodes.  SQL runs in the database "shop", which is not the
-# main one.
+# main one.  Like most databases, it lacks the extension mgrepl, until agree() needs it.
 
 package MgExtensions;
 
@@ -52,11 +52,11 @@ sub fail_over
 
 	MgLogs::expect_outage();
 	$self->crash($i);
-	$self->wait_size(2, $self->others($i));
+	$self->main->wait_size(2, $self->others($i));
 	$meanwhile->($self->others($i));
 	$self->boot($i);
-	$self->wait_synced($i);
-	$self->wait_size(3, $self->members);
+	$self->main->wait_synced($i);
+	$self->main->wait_size(3, $self->members);
 	return;
 }
 
@@ -68,6 +68,7 @@ sub agree
 	my $check = $self->finish($self->launch(1, qw(mgreplctl check)));
 
 	ok($check->{ok}, "$name: mgreplctl check passes") or diag($check->{output});
+	$self->sql(1, 'SET client_min_messages = warning; CREATE EXTENSION IF NOT EXISTS mgrepl');
 	return $self->same_content("$name: the nodes are equal");
 }
 

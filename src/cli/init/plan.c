@@ -152,14 +152,16 @@ init_plan_add_own_settings(init_plan *p)
 		cli_setup_default(node, "mgrepl.quorum", "voters");
 }
 
-/* mgrepl comes first in the list, because pgaudit must be loaded after it. */
+/* pgaudit must be loaded after mgrepl, so mgrepl is added in front, or moved there if necessary. */
 static bool
 preload_library(cli_setup *node, PGconn *conn)
 {
 	const char *given = conf_get(&node->settings, "shared_preload_libraries");
 	char		list[CLI_TEXT_MAX];
 
-	return cli_value(conn, "SELECT CASE WHEN l ~ '\\mmgrepl\\M' THEN l"
+	return cli_value(conn, "SELECT CASE WHEN l ~ '\\mpgaudit\\M.*\\mmgrepl\\M'"
+					 " THEN regexp_replace(l, '^(.*), *([^,]*\\mmgrepl\\M[^,]*)', '\\2, \\1')"
+					 " WHEN l ~ '\\mmgrepl\\M' THEN l"
 					 " ELSE concat_ws(', ', 'mgrepl', nullif(trim(l), '')) END"
 					 " FROM coalesce(nullif($1, ','),"
 					 " current_setting('shared_preload_libraries')) l",

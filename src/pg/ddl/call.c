@@ -85,6 +85,7 @@
 #include "pg/node/shmem.h"
 #include "pg/nontable/sequence.h"
 #include "pg/submit/reservation.h"
+#include "pg/util/audit.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/run_as.h"
@@ -1007,6 +1008,21 @@ set_inside(const DdlInside *inside, bool replicate, bool of_extension)
 	creating_extension = of_extension;
 }
 
+/*
+ * pgaudit ignores an extension's script because of creating_extension.  Without that flag, it would
+ * log the whole script once for each of its statements.
+ */
+static void
+fire_unaudited(void (*triggers) (Node *parsetree), Node *parsetree)
+{
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		mgrepl_audit_omit();
+		triggers(parsetree);
+	}
+	MG_END_RUN();
+}
+
 /* What event triggers do at a part of a statement is no part of it: it is done on this node only, and travels. */
 static void
 fire_outside(void (*triggers) (Node *parsetree), Node *parsetree)
@@ -1018,7 +1034,10 @@ fire_outside(void (*triggers) (Node *parsetree), Node *parsetree)
 	set_inside(&(DdlInside) {.trigger = true}, true, false);
 	PG_TRY();
 	{
-		triggers(parsetree);
+		if (of_extension)
+			fire_unaudited(triggers, parsetree);
+		else
+			triggers(parsetree);
 	}
 	PG_FINALLY();
 	{

@@ -32,7 +32,9 @@
 #include "pg/ddl/extension.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/ask.h"
+#include "pg/util/audit.h"
 #include "pg/util/extension.h"
+#include "pg/util/run_as.h"
 
 /*
  * The name under which a question asks for mgrepl itself.  A package installs the scripts of a
@@ -151,9 +153,14 @@ find_needed(const char *name, const char *version, const char *schema, mg_buf *q
 	namestrcpy(&padded, name);
 	values[0] = NameGetDatum(&padded);
 	PushActiveSnapshot(GetLatestSnapshot());
-	if (SPI_connect() != SPI_OK_CONNECT ||
-		SPI_execute_with_args(needed_sql, 2, types, values, nulls, true, 0) != SPI_OK_SELECT)
-		elog(ERROR, "could not read the list of available extensions");
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		mgrepl_audit_omit();
+		if (SPI_connect() != SPI_OK_CONNECT ||
+			SPI_execute_with_args(needed_sql, 2, types, values, nulls, true, 0) != SPI_OK_SELECT)
+			elog(ERROR, "could not read the list of available extensions");
+	}
+	MG_END_RUN();
 	mg_buf_put_u16(question, (uint16_t) SPI_processed);
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{

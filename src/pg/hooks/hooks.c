@@ -91,6 +91,7 @@
 #include "pg/submit/sync_wait.h"
 #include "pg/submit/takeover.h"
 #include "pg/util/as_owner.h"
+#include "pg/util/audit.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/log_redact.h"
@@ -269,6 +270,8 @@ before_query(QueryDesc *query, int flags)
 static bool
 on_check_permissions(MG_PERMISSION_PARAMETERS)
 {
+	bool		allows;
+
 	if (mgrepl_foreign_key_is_direct(rtable))
 	{
 		PlannedStmt plan = {.type = T_PlannedStmt,.commandType = CMD_SELECT,.rtable = rtable};
@@ -280,7 +283,9 @@ on_check_permissions(MG_PERMISSION_PARAMETERS)
 		before_query(&query, 0);
 		mgrepl_serializable_direct_check(linitial_node(RangeTblEntry, rtable)->relid);
 	}
-	return prev_check_permissions == NULL || prev_check_permissions(MG_PERMISSION_ARGUMENTS);
+	allows = prev_check_permissions == NULL || prev_check_permissions(MG_PERMISSION_ARGUMENTS);
+	mgrepl_audit_end_repetition();
+	return allows;
 }
 
 static void
@@ -288,6 +293,8 @@ on_executor_start(QueryDesc *query, int flags)
 {
 	before_query(query, flags);
 
+	if (mgrepl_retry_is_repetition(query))
+		mgrepl_audit_begin_repetition();
 	if (prev_executor_start != NULL)
 		prev_executor_start(query, flags);
 	else

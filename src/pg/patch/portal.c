@@ -31,7 +31,7 @@ mgrepl_portal_roll_back(void)
 }
 
 void
-mgrepl_portal_replace_transaction(Portal portal)
+mgrepl_portal_replace_transaction(Portal portal, MemoryContext kept)
 {
 	CachedPlan *plan = portal->cplan;
 	void		(*cleanup) (Portal) = portal->cleanup;
@@ -52,7 +52,10 @@ mgrepl_portal_replace_transaction(Portal portal)
 	mgrepl_portal_roll_back();
 	portal->cplan = plan;
 	portal->cleanup = cleanup;
-	MemoryContextDeleteChildren(portal->portalContext);
+
+	/* The newest child is the first. */
+	while (portal->portalContext->firstchild != NULL && portal->portalContext->firstchild != kept)
+		MemoryContextDelete(portal->portalContext->firstchild);
 
 	StartTransactionCommand();
 	portal->resowner = ResourceOwnerCreate(CurTransactionResourceOwner, "Portal");

@@ -22,10 +22,10 @@ extern void mgrepl_portal_roll_back(void);
 
 /*
  * Rolls the transaction back and starts another one, in which the active portal lives on.  Frees
- * the portal's executor state and result, and all children of its memory context.  Returns in
- * that context, without an active snapshot.
+ * the portal's executor state and result, and the children of its memory context that are newer
+ * than "kept", or all if that is NULL.  Returns in that context, without an active snapshot.
  */
-extern void mgrepl_portal_replace_transaction(Portal portal);
+extern void mgrepl_portal_replace_transaction(Portal portal, MemoryContext kept);
 
 /*
  * Call after that for a portal that was in ExecutorRun(query).  Pushes a snapshot, and starts an

@@ -129,7 +129,7 @@ run_twice(MG_RUN_PARAMETERS)
 
 	standard_ExecutorRun(MG_RUN_ARGUMENTS);
 	client.first_attempt = GetTopTransactionId();
-	mgrepl_portal_replace_transaction(portal);
+	mgrepl_portal_replace_transaction(portal, NULL);
 	MG_PROBE_EXPECT(TransactionIdDidAbort(client.first_attempt),
 					"the transaction of a running portal was not rolled back");
 	MG_PROBE_EXPECT(mgrepl_portal_restart_query(portal, query, plan_query()),

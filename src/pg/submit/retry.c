@@ -30,6 +30,7 @@
 #include "access/printtup.h"
 #include "access/xact.h"
 #include "commands/prepare.h"
+#include "common/hashfn.h"
 #include "executor/executor.h"
 #include "lib/stringinfo.h"
 #include "libpq/libpq.h"
@@ -98,6 +99,7 @@ static struct
 {
 	Portal		portal;			/* the client's, while the statement runs in it; else NULL */
 	const QueryDesc *query;		/* of that portal; NULL for a utility statement */
+	uint64		relations;		/* a hash of those in the first attempt's plan */
 	bool		must_retry;		/* the first attempt took a shortcut (pg/shortcut/unlocked.h) */
 	bool		was_stale;		/* ... and had not waited for current data */
 	LocalTransactionId first;
@@ -386,6 +388,27 @@ mgrepl_retry_is_attempt(const QueryDesc *query)
 	return attempts.portal != NULL && attempts.query == query;
 }
 
+static uint64
+hash_relations(const QueryDesc *query)
+{
+	uint64		hash = 0;
+	ListCell   *lc;
+
+	foreach(lc, query->plannedstmt->relationOids)
+		hash = hash_combine64(hash, lfirst_oid(lc));
+	return hash;
+}
+
+bool
+mgrepl_retry_is_repetition(const QueryDesc *query)
+{
+	/* Only a query's first attempt sets attempts.query; a utility statement leaves it NULL. */
+	bool		is_again = running ? attempts.query != NULL && query->sourceText == noted.text :
+		mgrepl_retry_is_attempt(query);
+
+	return is_again && hash_relations(query) == attempts.relations;
+}
+
 /* The portal of the simple protocol is invisible. */
 bool
 mgrepl_retry_is_assured(const QueryDesc *query)
@@ -672,6 +695,9 @@ try_in_portal(Portal portal, Attempt attempt, void *arg, bool again)
 static void
 run_in_portal(Portal portal, Attempt attempt, void *arg)
 {
+	/* The hook of another library can have state there, as pgaudit has for a utility statement. */
+	MemoryContext kept = is_utility(portal) ? portal->portalContext->firstchild : NULL;
+
 	begin_statement(portal);
 	for (bool again = false; !try_in_portal(portal, attempt, arg, again); again = true)
 	{
@@ -680,7 +706,7 @@ run_in_portal(Portal portal, Attempt attempt, void *arg)
 		if (client != NULL)
 			forget_answer();
 		let_go();
-		mgrepl_portal_replace_transaction(portal);
+		mgrepl_portal_replace_transaction(portal, kept);
 		attempts.portal = portal;
 	}
 	attempts.portal = NULL;
@@ -720,6 +746,8 @@ attempt_query(void *arg, bool again)
 	attempts.query = call->query;
 	if (again)
 		restart_query(portal, call->query);
+	else
+		attempts.relations = hash_relations(call->query);
 	if (portal->queryDesc != NULL && call->query->plannedstmt->rowMarks != NIL && is_ordinary() && is_known_member())
 		note(portal);
 	call->run(call->query, call->arg, portal->queryDesc == NULL);

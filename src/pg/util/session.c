@@ -88,6 +88,10 @@ static const MgSetting own[] = {
 	{"gin_fuzzy_search_limit", "0"},
 	{"synchronize_seqscans", "off"},
 
+	/* a statement is audited where its client has sent it */
+	{"pgaudit.log", "none"},
+	{"pgaudit.role", ""},
+
 	/* no code or process that is not needed */
 	{"jit", "off"},
 	{"max_parallel_workers_per_gather", "0"},

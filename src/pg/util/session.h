@@ -24,7 +24,7 @@ extern void mgrepl_session_without_limits(void);
  * the session's user, and all settings that can change what a statement does, how a
  * value is read or written, or whether a transaction is allowed to go on.  They hold
  * for the life of the process, also over a reload.  Settings that change how fast
- * something is (memory, planner, I/O) and what is logged stay as they are.
+ * something is (memory, planner, I/O) and what is logged stay as they are, except for pgaudit's.
  */
 extern void mgrepl_session_make_own(void);
 
