@@ -74,7 +74,7 @@ warn_behind_pgaudit(void)
 	if (flags != 0 && (flags & GUC_CUSTOM_PLACEHOLDER) == 0)
 		ereport(WARNING,
 				(errmsg("mgrepl is loaded after pgaudit"),
-				 errdetail("In this order, pgaudit rejects DDL statements in databases where its extension is installed."),
+				 errdetail("In this order, pgaudit rejects DDL statements in databases where its extension is installed, and does not log them in others."),
 				 errhint("List mgrepl before pgaudit in shared_preload_libraries.")));
 }
 

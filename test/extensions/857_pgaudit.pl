@@ -44,6 +44,7 @@ sub entries
 	my $log = slurp_file($node->logfile, $offsets{ $node->name } // 0);
 
 	$offsets{ $node->name } += length $log;
+	$log =~ s/(RI_ConstraintTrigger_\w)_\d+/$1/g;    # named after their OIDs
 	return [ $log =~ /LOG:  (?:00000: )?AUDIT: (.*)/g ];
 }
 
@@ -91,6 +92,8 @@ for my $i ($c->members)
 }
 
 # DDL needs the right order on its node.  The writes above have run in both orders.
+MgLogs::expect(qr/pgaudit not loaded before call/);
+ok(!$c->try(2, 'CREATE TABLE unaudited ()')->{ok}, 'in the other order, DDL fails');
 correct_order($_) for 2, 3;
 audits(3, 'ALTER TABLE', 'ALTER TABLE account ADD x float DEFAULT random()',
 	'ALTER TABLE account ALTER n TYPE bigint', 'ALTER TABLE entry ADD CHECK (n > 0)',
@@ -110,7 +113,7 @@ audits(1, 'functions',
 	'CREATE FUNCTION bump() RETURNS void LANGUAGE plpgsql AS $$BEGIN UPDATE account SET n = n + 1; END$$',
 	'SELECT bump()', 'DO $$BEGIN CREATE TABLE inner_table (n int); DROP TABLE inner_table; END$$');
 audits(2, 'maintenance', 'VACUUM account', 'ANALYZE account', 'CREATE DATABASE other',
-	'DROP DATABASE other', 'CREATE EXTENSION hstore', 'DROP EXTENSION hstore');
+	'DROP DATABASE other', 'CREATE EXTENSION tsm_system_rows', 'DROP EXTENSION tsm_system_rows');
 audits(3, 'sequences and locks', q{SELECT setval('account_id_seq', 100)},
 	'INSERT INTO account DEFAULT VALUES', 'SELECT pg_advisory_lock(1)', 'NOTIFY channel',
 	'BEGIN ISOLATION LEVEL SERIALIZABLE', 'LOCK account', 'DELETE FROM account WHERE id > 100', 'COMMIT');

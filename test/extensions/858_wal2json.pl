@@ -19,7 +19,7 @@ my @settings = ('wal_level=logical', 'max_slot_wal_keep_size=1GB',
 my $c = MgExtensions->create(@settings);
 
 my $single = PostgreSQL::Test::Cluster->new('single');
-$single->init;
+$single->init(allows_streaming => 'logical');
 $single->append_conf('postgresql.conf', join "\n", @settings);
 $single->start;
 $single->safe_psql('postgres', 'CREATE DATABASE shop');

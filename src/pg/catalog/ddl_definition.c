@@ -26,7 +26,6 @@
 #include "pg/catalog/ddl_definition.h"
 #include "pg/catalog/local_objects.h"
 #include "pg/util/audit.h"
-#include "pg/util/run_as.h"
 
 #define DIGEST_SEED		UINT64CONST(0x6d67726570313003)
 
@@ -34,18 +33,6 @@ static void
 add_function(StringInfo to, PGFunction function, Oid object)
 {
 	appendStringInfo(to, "%s\n", TextDatumGetCString(DirectFunctionCall1(function, ObjectIdGetDatum(object))));
-}
-
-/* The same for a function that reads pg_rewrite with a query. */
-static void
-add_rule(StringInfo to, PGFunction function, Oid object)
-{
-	MG_RUN_WITH_SETTINGS(0);
-	{
-		mgrepl_audit_omit();
-		add_function(to, function, object);
-	}
-	MG_END_RUN();
 }
 
 static void
@@ -148,7 +135,7 @@ add_relation(StringInfo to, const ObjectAddress *object, bool is_new, int *name_
 		{
 			case RELKIND_VIEW:
 			case RELKIND_MATVIEW:
-				add_rule(to, pg_get_viewdef, object->objectId);
+				add_function(to, mgrepl_unaudited_viewdef, object->objectId);
 				break;
 			case RELKIND_INDEX:
 			case RELKIND_PARTITIONED_INDEX:
@@ -234,7 +221,7 @@ mgrepl_digest_word(MgWording *wording, const ObjectAddress *object, bool is_new)
 			add_function(text, pg_get_triggerdef, object->objectId);
 			break;
 		case RewriteRelationId:
-			add_rule(text, pg_get_ruledef, object->objectId);
+			add_function(text, mgrepl_unaudited_ruledef, object->objectId);
 			break;
 		case ProcedureRelationId:
 			if (get_func_prokind(object->objectId) != PROKIND_AGGREGATE)

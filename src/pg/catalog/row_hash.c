@@ -23,6 +23,7 @@
 #include "utils/rel.h"
 
 #include "pg/catalog/row_hash.h"
+#include "pg/util/audit.h"
 
 /* Columns that can differ between nodes that have the same schema */
 static const char *const ignored_columns[] = {
@@ -80,7 +81,7 @@ static const Dependent dependent_columns[] = {
 	{"stxexprs", "stxrelid"},
 	{"proargdefaults", NULL},
 	{"prosqlbody", NULL, false, pg_get_function_sqlbody},
-	{"ev_action", NULL, false, pg_get_ruledef},
+	{"ev_action", NULL, false, mgrepl_unaudited_ruledef},
 	{"tgqual", NULL, false, pg_get_triggerdef},
 };
 

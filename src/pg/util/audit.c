@@ -7,6 +7,7 @@
 #include "postgres.h"
 
 #include "storage/proc.h"
+#include "utils/fmgrprotos.h"
 #include "utils/guc.h"
 
 #include "pg/util/audit.h"
@@ -40,6 +41,32 @@ mgrepl_audit_omit(void)
 {
 	turn_off("pgaudit.log", "none");
 	turn_off("pgaudit.role", "");
+}
+
+static Datum
+call_unaudited(PGFunction function, FunctionCallInfo call)
+{
+	volatile Datum result = (Datum) 0;
+
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		mgrepl_audit_omit();
+		result = function(call);
+	}
+	MG_END_RUN();
+	return result;
+}
+
+Datum
+mgrepl_unaudited_ruledef(PG_FUNCTION_ARGS)
+{
+	return call_unaudited(pg_get_ruledef, fcinfo);
+}
+
+Datum
+mgrepl_unaudited_viewdef(PG_FUNCTION_ARGS)
+{
+	return call_unaudited(pg_get_viewdef, fcinfo);
 }
 
 void

@@ -12,11 +12,17 @@
 
 #include "postgres.h"
 
+#include "fmgr.h"
+
 /*
  * Call in a block of pg/util/run_as.h.  Nothing is audited until its end, so the block must run no
  * user's code that a single server would audit.
  */
 extern void mgrepl_audit_omit(void);
+
+/* Use these for pg_get_ruledef() and pg_get_viewdef(), which read pg_rewrite with a query. */
+extern Datum mgrepl_unaudited_ruledef(PG_FUNCTION_ARGS);
+extern Datum mgrepl_unaudited_viewdef(PG_FUNCTION_ARGS);
 
 /*
  * Omits the entry for a retried query, which the first attempt has written.  Call "begin" before
