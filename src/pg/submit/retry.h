@@ -39,7 +39,7 @@ extern void mgrepl_retry_run_utility(const PlannedStmt *statement, bool top_leve
 /* Inside run(): is this the client's single statement, so that an error can lead to a retry? */
 extern bool mgrepl_retry_is_attempt(const QueryDesc *query);
 
-/* In ExecutorStart(): is this a retry of that statement, with the relations of its first attempt? */
+/* In ExecutorStart(): is this a retry of that statement, with the same relations as at first? */
 extern bool mgrepl_retry_is_repetition(const QueryDesc *query);
 
 /* Inside run(): is this a first attempt that can be retried at any point up to its commit? */
