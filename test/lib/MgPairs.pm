@@ -23,29 +23,45 @@ use warnings;
 
 use Digest::MD5 qw(md5);
 use MgPairs::Ddl;
+use MgPairs::DoSelect;
 use MgPairs::Exclusion;
 use MgPairs::Isolation;
 use MgPairs::Keyless;
 use MgPairs::Limit;
 use MgPairs::Lockers;
 use MgPairs::Maintenance;
+use MgPairs::References;
 use MgPairs::Rows qw(on_rows one_of);
 
 # A pair starts as DML on a table with a key.  Each dimension then changes its share of the pairs.
 # A "subject" replaces the shape and the statements.  A "variation" keeps them, and leaves out the
 # pairs that alter their schema.  Each line is independent: deleting one changes only its pairs.
+# A last field is the first major version of PostgreSQL that gets the dimension.
 my @dimensions = (
 	[ exclusion   => subject   => 0.12, \&MgPairs::Exclusion::apply ],
 	[ keyless     => subject   => 0.10, \&MgPairs::Keyless::apply ],
 	[ ddl         => subject   => 0.03, \&MgPairs::Ddl::apply ],
 	[ roles       => subject   => 0.01, \&MgPairs::Ddl::apply_with_roles ],
 	[ lockers     => subject   => 0.05, \&MgPairs::Lockers::apply ],
+	[ references  => subject   => 0.08, \&MgPairs::References::apply, 19 ],
+	[ do_select   => subject   => 0.12, \&MgPairs::DoSelect::apply,   19 ],
 	[ isolation   => variation => 0.30, \&MgPairs::Isolation::apply ],
 	[ limit       => variation => 0.12, \&MgPairs::Limit::apply ],
 	[ maintenance => variation => 0.03, \&MgPairs::Maintenance::apply ],
 );
 
-sub dimensions { return map { $_->[0] } @dimensions; }
+sub _dimensions_of
+{
+	my ($major) = @_;
+	return grep { ($_->[4] // 0) <= $major } @dimensions;
+}
+
+# Returns the names of the dimensions for a major version of PostgreSQL.
+sub dimensions
+{
+	my ($major) = @_;
+	return map { $_->[0] } _dimensions_of($major);
+}
 
 sub _seed
 {
@@ -63,10 +79,11 @@ sub pair
 		%parts };
 }
 
-# Returns the pair with this seed.  A value of $1 recurs, so that nodes come to keep some rows.
+# Returns the pair with this seed, for a major version of PostgreSQL.  A value of $1 recurs, so that
+# nodes come to keep some rows.
 sub generate
 {
-	my ($seed) = @_;
+	my ($seed, $major) = @_;
 
 	_seed($seed);
 	MgPairs::Rows::choose_focus();
@@ -78,7 +95,7 @@ sub generate
 		nodes      => [ map { 1 + $_ % 3 } $holder, $holder + one_of(1, 2), one_of(0 .. 2) ]);
 	my $pair = pair(%common, on_rows());
 
-	for (@dimensions)
+	for (_dimensions_of($major))
 	{
 		my ($name, $kind, $share, $apply) = @$_;
 

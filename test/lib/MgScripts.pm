@@ -16,6 +16,9 @@ use MgFunctions;
 our $conf = join '', map { "$_ = off\n" }
   qw(enable_seqscan enable_bitmapscan enable_hashjoin enable_mergejoin autovacuum jit);
 
+# The major version of the servers.  It decides which statements exist.
+our $major = 0;
+
 my ($transactions, $parents) = (24, 3);
 
 sub number { my ($max) = @_; return 1 + int rand $max; }
@@ -144,6 +147,15 @@ my %keyed_writes = (
 	},
 	explicit => \&insert_key);
 
+my %keyed_writes_of_19 = (
+	get_or_create => sub {
+		my $clause = one_of('', ' FOR UPDATE', ' FOR KEY SHARE', ' WHERE t.a > excluded.a');
+
+		statement('INSERT INTO t (id, a, parent) VALUES ($1, $2, $3) '
+			  . "ON CONFLICT (id) DO SELECT$clause RETURNING $table{columns}",
+			1000 + number(3), value(), parent());
+	});
+
 my %cascades = (
 	delete_parent => sub {
 		my $id = parent();
@@ -170,7 +182,8 @@ sub read_by_index
 # Returns the generators of one script.  They are few, so that a session repeats its texts.
 sub choose_work
 {
-	my %all = (%writes, %reads, has_key() ? %keyed_writes : ());
+	my %all = (%writes, %reads, has_key() ? %keyed_writes : (),
+		has_key() && $major >= 19 ? %keyed_writes_of_19 : ());
 	my @kinds = (shuffle sort keys %all)[ 0 .. 3 ];
 	my @by_index = map { my $condition = $_; sub { read_by_index($condition, number(9)) } } @{ $table{conditions} };
 

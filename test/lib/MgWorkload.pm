@@ -19,6 +19,9 @@ use MgFunctions;
 # Statements in a transaction.  "natural" leaves the transactions as they are written below.
 our @lengths = ('natural', 1, 100, 10_000);
 
+# The major version of the servers.  It decides which statements exist.
+our $major = 0;
+
 my ($transactions, $migrations, $accounts, $desks, $zone_keys) = (16, 3, 12, 40, 100_000);
 
 our $schema = q{
@@ -164,6 +167,9 @@ my %work = (
 	} ],
 	get_or_create => [ 'person', sub {
 		my $mail = 'b' . key(20);
+		return transaction(statement('INSERT INTO person (mail) VALUES ($1) '
+				  . 'ON CONFLICT (mail) DO SELECT RETURNING length(mail)', $mail))
+		  if $major >= 19 && one_of(0, 1);
 		transaction(statement('INSERT INTO person (mail) VALUES ($1) ON CONFLICT DO NOTHING', $mail),
 			statement('SELECT 1 / count(*) FROM person WHERE mail = $1', $mail));
 	} ],

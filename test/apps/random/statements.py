@@ -69,6 +69,8 @@ class Statements:
         for name, query in CATALOGS.items():
             cursor.execute(query)
             setattr(self, name, sorted(cursor.fetchall()))
+        cursor.execute('SHOW server_version_num')
+        self.version = int(cursor.fetchone()[0])
         self.tables = [Table(*row) for row in self.tables]
         self.types = {row[0]: row[1:] for row in self.types}
 
@@ -147,7 +149,11 @@ class Statements:
         statement = f'INSERT INTO {table.name} AS t ({", ".join(name for name, _ in columns)}) {source}'
         keys = [key for key in self.keys if key[0] == table.name]
         if keys and self.chance(0.5):
-            statement += f' ON CONFLICT ({", ".join(self.one(*keys)[2])}) DO ' + self.one('NOTHING', f'UPDATE SET {self.settings(table, "t")}')
+            target = ', '.join(self.one(*keys)[2])
+            actions = ['NOTHING', f'UPDATE SET {self.settings(table, "t")}']
+            if self.version >= 190000 and self.depth == 0:
+                actions.append(f'SELECT {self.one("", "FOR UPDATE", "FOR KEY SHARE")} RETURNING 1')
+            statement += f' ON CONFLICT ({target}) DO {self.one(*actions)}'
         return statement
 
     def update(self):

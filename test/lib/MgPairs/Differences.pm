@@ -97,6 +97,27 @@ sub _skips_updated_row
 	  && $expected->{later} eq 'ERROR 40001' && _same($got, $one_server->('holder second'));
 }
 
+my $weak_select = qr/DO SELECT (?:FOR KEY SHARE|WHERE|RETURNING)/;
+
+# Returns true if the second session has selected a row that the holder updates, as if it ran first.
+sub _selects_kept_value
+{
+	my ($pair, $got, $expected, $one_server) = @_;
+
+	return "@{ $pair->{meeting} }" =~ $weak_select && "@{ $pair->{held} }" =~ / SET /
+	  && !$got->{waits} && $expected->{waits} && _same($got, $one_server->('second holder'));
+}
+
+# Returns true if the holder has selected a row before its node applied the second session's update.
+sub _selects_updated_row
+{
+	my ($pair, $got, $expected, $one_server) = @_;
+
+	return $pair->{later} && "@{ $pair->{later} }" =~ $weak_select
+	  && "@{ $pair->{meeting} }" =~ / SET / && !$got->{waits} && !$expected->{waits}
+	  && $expected->{later} eq 'ERROR 40001' && _same($got, $one_server->('holder second'));
+}
+
 # Returns true if one text takes FOR KEY SHARE, and the other can remove or lock an updated row.
 sub _shares_beside_updated_row
 {
@@ -155,6 +176,16 @@ our @entries = (
 			return $pair->{shape}{name} eq 'deferred' && $got->{waits}
 			  && ($got->{end} eq 'ERROR 23505 t_u_key' || $got->{meeting} =~ /; ERROR 40001$/);
 		},
+	},
+	{
+		dimensions => ['do_select'],
+		manual => 'returns the last committed version of the row',
+		reason => 'Without a lock that conflicts with updates, it waits only for writers of the value.',
+		case   => {
+			shape   => shape('primary'),
+			held    => ['UPDATE t SET v = 1 WHERE id = $1 + 1'],
+			meeting => ['INSERT INTO t (id) VALUES ($1 + 1) ON CONFLICT (id) DO SELECT RETURNING *'] },
+		explains => sub { return _selects_kept_value(@_) || _selects_updated_row(@_); },
 	},
 	{
 		dimensions => ['exclusion'],

@@ -36,7 +36,7 @@ sub _strengths
 
 	return (
 		$sql =~ /FOR (KEY SHARE|SHARE|NO KEY UPDATE|UPDATE)/g,
-		$sql =~ /(?:INTO|UPDATE) child/ ? 'KEY SHARE' : (),
+		$sql =~ /(?:INTO|UPDATE|COPY) child/ ? 'KEY SHARE' : (),
 		$sql =~ / SET / ? 'NO KEY UPDATE' : (),
 		$changes_key || $sql =~ /DELETE/ ? 'free' : (),
 		$changes_key || $sql =~ /INSERT|COPY/ ? qw(add check) : ());

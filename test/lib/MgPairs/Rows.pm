@@ -13,8 +13,8 @@ use Carp;
 use Exporter qw(import);
 use List::Util qw(any);
 
-our @EXPORT_OK = qw(add_shapes in_block on_rows one_of row_lock shape share_values statement
-  value where);
+our @EXPORT_OK = qw(add_shapes basic_shapes in_block insert on_rows one_of row_lock shape
+  share_values statement target value where);
 
 # ---- shapes ----
 
@@ -93,6 +93,8 @@ sub shape
 }
 
 my @basic_shapes = sort keys %shapes;
+
+sub basic_shapes { return @basic_shapes; }
 
 # ---- statements ----
 

@@ -95,6 +95,10 @@ DECLARE
 		CASE WHEN upto(5) = 0 THEN 'CLUSTER keyed USING keyed_pkey' ELSE 'SELECT' END,
 		CASE WHEN upto(5) = 0 THEN 'ALTER TABLE bare ADD extra int DEFAULT 7' ELSE 'ALTER TABLE bare DROP IF EXISTS extra' END];
 BEGIN
+	IF current_setting('server_version_num')::int >= 190000 THEN
+		all_of := all_of || format('INSERT INTO part SELECT g, g %% 6, ''s'' FROM generate_series(%s, %s) g ON CONFLICT (id, k) DO SELECT FOR UPDATE RETURNING id', a, a + b)
+			|| format('INSERT INTO note (t) SELECT %s || ''n'' || g FROM generate_series(1, %s) g ON CONFLICT (t) DO SELECT FOR KEY SHARE RETURNING id', a, b);
+	END IF;
 	RETURN all_of[1 + floor(random() * array_length(all_of, 1))];
 END $$;;
 CREATE FUNCTION disturb(chance int) RETURNS int LANGUAGE plpgsql AS $$

@@ -30,6 +30,7 @@ $conf .= "max_locks_per_transaction = 128\n";
 my $plain = MgCluster->lone_server(without_library => 1, conf => "wal_level = logical\n$conf");
 
 # The workloads' batches exceed this budget.
+$MgWorkload::major = $plain->major;
 my $cluster = MgCluster->new(mode => 'transparent', calm => 1,
 	conf => $MgStream::conf . $conf . "mgrepl.lock_memory = 2500kB\n");
 $_->sql(1, 'CREATE ROLE app LOGIN') for $plain, $cluster;

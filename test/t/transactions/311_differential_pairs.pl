@@ -22,19 +22,19 @@ my ($first, $pairs) = ($ENV{FIRST} || MgSeed::init(), $ENV{PAIRS} || 600);
 # Returns true if two lists of dimensions overlap, or if the first one is missing.
 sub applies
 {
-	my ($required, @dimensions) = @_;
-	my %is_present = map { $_ => 1 } @dimensions;
+	my ($required, @present) = @_;
+	my %is_present = map { $_ => 1 } @present;
 
 	return !$required || any { $is_present{$_} } @$required;
 }
 
-my $selected = $ENV{DIMENSION} ? [ $ENV{DIMENSION} ] : undef;
-my @accepted =
-  grep { applies($_->{dimensions}, MgPairs::dimensions()) } @MgPairs::Differences::entries;
+my $plain      = MgCluster->lone_server(without_library => 1, conf => $MgPairs::Runner::conf);
+my @dimensions = MgPairs::dimensions($plain->major);
+my $selected   = $ENV{DIMENSION} ? [ $ENV{DIMENSION} ] : undef;
+my @accepted   = grep { applies($_->{dimensions}, @dimensions) } @MgPairs::Differences::entries;
 
-BAIL_OUT("there is no dimension \"@$selected\"") if !applies($selected, MgPairs::dimensions());
+BAIL_OUT("there is no dimension \"@$selected\"") if !applies($selected, @dimensions);
 
-my $plain = MgCluster->lone_server(without_library => 1, conf => $MgPairs::Runner::conf);
 my $cluster = MgCluster->new(mode => 'transparent', calm => 1, conf => $MgPairs::Runner::conf);
 my ($reference, $subject) = map { MgPairs::Runner->new($_) } $plain, $cluster;
 MgLogs::expect_those_of($plain->node(1));
@@ -78,7 +78,7 @@ for my $entry (@accepted)
 my ($seed, %count) = ($first);
 while (($count{pairs} // 0) < $pairs)
 {
-	my $pair = MgPairs::generate($seed++);
+	my $pair = MgPairs::generate($seed++, $plain->major);
 
 	next if !applies($selected, @{ $pair->{dimensions} });
 	my %expected = (COMMIT => outcome($reference, $pair, 'COMMIT'));

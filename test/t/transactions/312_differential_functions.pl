@@ -282,6 +282,8 @@ sub check_and_drop
 
 my @schemas;
 
+$MgScripts::major = $plain->major;
+
 for my $seed ($first .. $first + $scripts - 1)
 {
 	my $script = MgScripts::generate($seed);
