@@ -147,7 +147,9 @@ see_check_lock(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTableSlot 
 			   CommandId command, LockTupleMode mode, LockWaitPolicy policy, uint8 flags,
 			   TM_FailureData *failure)
 {
-	if (mgrepl_foreign_key_is_lock(mode) && snapshot == checks.snapshot)
+	/* Above READ COMMITTED, the active snapshot is a copy. */
+	if (mgrepl_foreign_key_is_lock(mode) && checks.snapshot != NULL &&
+		snapshot->curcid == checks.snapshot->curcid)
 		checks.n_locked++;
 	checks.snapshot = NULL;
 	return checks.heap.tuple_lock(rel, tid, snapshot, row, command, mode, policy, flags, failure);
