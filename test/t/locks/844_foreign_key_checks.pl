@@ -38,7 +38,7 @@ for my $template (
 	"INSERT INTO child $many",
 	"INSERT INTO by_code $many",
 	q{COPY child FROM PROGRAM 'seq 101 400; echo @'},
-	'UPDATE child SET id = @ WHERE id = 400 OR id = @ - 2',
+	'UPDATE child SET id = @ WHERE id < 100',
 	"INSERT INTO late $many; SET CONSTRAINTS ALL IMMEDIATE")
 {
 	my ($kept, $gone) = (++$id, ++$id);
@@ -51,8 +51,7 @@ for my $template (
 
 	must($one, "BEGIN; DELETE FROM parent WHERE id = $gone");
 	must($two, 'BEGIN');
-	ok(start_waiting($watcher, $two, $template =~ s/@/$gone/gr =~ s/ - 2/ - 1/r),
-		'... it waits for a deletion');
+	ok(start_waiting($watcher, $two, $template =~ s/@/$gone/gr), '... it waits for a deletion');
 	must($one, 'COMMIT');
 	is(outcome($two->finish), '23503', '... and then fails');
 	must($two, 'ROLLBACK');
