@@ -41,7 +41,8 @@ for my $template (
 	'UPDATE child SET id = @ WHERE id < 100',
 	"INSERT INTO late $many; SET CONSTRAINTS ALL IMMEDIATE")
 {
-	my ($kept, $gone) = (++$id, ++$id);
+	my $kept = ++$id;
+	my $gone = ++$id;
 
 	must($two, 'BEGIN; ' . $template =~ s/@/$kept/gr);
 	is(outcome($one->run("UPDATE parent SET v = 1 WHERE id = $kept")), '', "$template: no wait");
