@@ -81,7 +81,7 @@ sub apply
 	# With other values, the second transaction tests that nothing conflicts.
 	if (rand() < 0.3)
 	{
-		s/(?<=\$1 \+ )(\d)/(2, 1, 4, 3)[ $1 - 1 ]/ge for @meeting;
+		s/(?<=\$1 \+ )([1-4])/(2, 1, 4, 3)[ $1 - 1 ]/ge for @meeting;
 	}
 	return (
 		%parts,

@@ -11,6 +11,7 @@ use Test::More;
 my $c = MgCluster->new(
 	nodes => 2,
 	mode  => 'transparent',
+	main  => 'postgres',
 	calm  => 1,
 	conf  => "max_prepared_transactions = 5\n",
 	setup => q{
