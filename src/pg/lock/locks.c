@@ -357,7 +357,7 @@ mgrepl_locks_note_row(Relation rel, const ItemPointerData *tid, LockTupleMode mo
 		note_row(rel, tid, mgrepl_locks_strength_of_mode(mode));
 }
 
-/* A direct check does not reveal its constraint, so all checks that find a row of this table count. */
+/* A direct check does not reveal its constraint, so all checks against this table count. */
 void
 mgrepl_locks_note_referenced(Relation rel, const ItemPointerData *tid)
 {

@@ -1,7 +1,7 @@
 /*
  * pg/patch/foreign_keys.h - recognizes the checks of foreign keys, which have no hook.
  *
- * Most checks are queries.  From PostgreSQL 19 on, the check of a new reference is usually "direct":
+ * Most checks are queries.  From PostgreSQL 19 on, that of a new reference is usually "direct":
  * it searches the referenced table's index without a plan, so no ExecutorStart hook runs.
  *
  * Assumptions: every check runs with SECURITY_NOFORCE_RLS, and locks the row that it finds through
@@ -19,6 +19,7 @@
 #include "executor/execdesc.h"
 #include "miscadmin.h"
 #include "nodes/lockoptions.h"
+#include "storage/lockdefs.h"
 
 #include "pg/patch/error_texts.h"
 #include "pg/patch/patches.h"

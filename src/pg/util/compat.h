@@ -740,7 +740,7 @@ MgCopyDefault(CopyFromState copy, int column)
 #define MG_PERMISSION_ARGUMENTS		rtable, raises_error
 #endif
 
-/* ON CONFLICT DO SELECT.  The second macro takes a ModifyTable, and is LCS_NONE for other actions. */
+/* ON CONFLICT DO SELECT.  The strength of a ModifyTable with another action is LCS_NONE. */
 #if PG_VERSION_NUM >= 190000
 #define MgIsDoSelect(action)		((action) == ONCONFLICT_SELECT)
 #define MgDoSelectStrength(plan)	((plan)->onConflictLockStrength)
