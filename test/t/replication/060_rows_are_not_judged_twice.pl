@@ -446,7 +446,8 @@ everywhere(1, 'DELETE FROM renewed', 'and rows that are deleted are found by the
 
 define('CREATE TABLE orders_of (statement text)', q{CREATE FUNCTION obey() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN EXECUTE (SELECT statement FROM arrived); RETURN NULL; END'},
 	'CREATE TRIGGER obey AFTER INSERT ON orders_of REFERENCING NEW TABLE AS arrived EXECUTE FUNCTION obey()');
-$c->refuses(1, "INSERT INTO orders_of VALUES ('CREATE MATERIALIZED VIEW of_arrived AS $_')", '0A000', qr/transition table/, "a materialized view in a trigger: $_")
+$c->refuses(1, "INSERT INTO orders_of VALUES ('CREATE MATERIALIZED VIEW of_arrived AS $_')", '0A000', qr/transition table/, "a materialized view in a trigger: $_",
+	no_hint => $c->major >= 19)    # PostgreSQL refuses that itself
   for 'TABLE arrived', 'SELECT (WITH w AS (TABLE arrived) SELECT count(*) FROM w) WITH NO DATA';
 everywhere(1, q{INSERT INTO orders_of VALUES ('CREATE TABLE of_arrived AS TABLE arrived; CREATE MATERIALIZED VIEW of_that AS TABLE of_arrived')}, 'a table is made of a transition table');
 define(q{CREATE TABLE outer_one AS SELECT alter_it('CREATE TABLE inner_one ()')}, q{CREATE MATERIALIZED VIEW outer_view AS SELECT alter_it('CREATE TABLE public.inner_two ()')});

@@ -32,13 +32,14 @@ $c->sql(1, q{INSERT INTO discs VALUES (1, circle(point(0, 0), -1)::disc, ARRAY[c
 $c->settle;
 is($c->sql(2, 'SELECT * FROM discs'), $c->sql(1, 'SELECT * FROM discs'), 'values that the functions of a new type do not read');
 
+# Such a column comes last, because PostgreSQL 19 RC 1 itself misreads the column after it.
 $c->sql(1, q{CREATE TYPE word; CREATE FUNCTION word_in(cstring) RETURNS word LANGUAGE internal IMMUTABLE STRICT AS 'cstring_in';
 CREATE FUNCTION word_out(word) RETURNS cstring LANGUAGE internal IMMUTABLE STRICT AS 'cstring_out'; CREATE TYPE word (input = word_in, output = word_out, like = cstring);
-CREATE TABLE words (w word, a word[]); INSERT INTO words VALUES ('abcdef', '{a,""}'), ('gone', NULL), ('', NULL)});
+CREATE TABLE words (a word[], w word); INSERT INTO words (w, a) VALUES ('abcdef', '{a,""}'), ('gone', NULL), ('', NULL)});
 $c->settle;
 $c->sql(2, q{DELETE FROM words WHERE w::text = 'gone'});
 $c->settle;
-is($c->sql($_, 'SELECT * FROM words ORDER BY w::text'), qq{|\nabcdef|{a,""}}, "values of a type that ends with a zero byte, on node $_") for $c->all;
+is($c->sql($_, 'SELECT w, a FROM words ORDER BY w::text'), qq{|\nabcdef|{a,""}}, "values of a type that ends with a zero byte, on node $_") for $c->all;
 
 # One NaN has many bit patterns, and a copy by statements leaves one of them.
 $c->sql(1, q{CREATE TABLE nan (f float8, g float4[]); INSERT INTO nan VALUES ('inf'::float8 - 'inf', ARRAY['inf'::float4 - 'inf'::float4])});

@@ -217,7 +217,7 @@ sub everywhere
 			my $s = $_->session(1);
 			my $r = $s->run("\\unset QUIET\n$sql");
 			$s->quit;
-			[ $r->{out}, grep { !/LOCATION/ } split /\n/, $r->{err} ];
+			[ $r->{out}, grep { !/LOCATION/ } split /\n/, $r->{err} =~ s/(on relation) \d+/$1 OID/r ];
 		} $c, $plain;
 		is_deeply($said[0], $said[1], substr($sql, 0, 90));
 	}
