@@ -164,7 +164,7 @@ $c->refuses(1, $_, '54000', qr/too big to be rewritten/, 'a row that no other no
 $c->sql(1, 'CREATE TABLE short_texts AS SELECT 1 AS id; ALTER TABLE short_texts ' . join ', ', map {"ADD c$_ text DEFAULT '" . 'x' x 17 . "'"} 1 .. 500);
 $c->refuses(1, 'ALTER TABLE short_texts ADD n name DEFAULT a_name()', '54000', qr/too big to be rewritten/, 'nor one of many short texts');
 $c->sql(1, 'CREATE TABLE shrunk_texts AS SELECT 1 AS id; ALTER TABLE shrunk_texts ' . join ', ', map {"ADD c$_ text DEFAULT '" . 'abcdefghij' x 8 . "'"} 1 .. 380);
-$c->refuses(1, 'ALTER TABLE shrunk_texts ADD n name DEFAULT a_name()', '54000', qr/too big to be rewritten/, 'nor of texts that are short when compressed');
+$c->refuses(1, 'SET default_toast_compression = pglz; ALTER TABLE shrunk_texts ADD n name DEFAULT a_name()', '54000', qr/too big to be rewritten/, 'nor of texts that are short when compressed');
 $c->sql(1, 'CREATE TABLE aligned_texts AS SELECT ' . join ', ', map {"repeat('a', 900) AS c$_"} 1 .. 330);
 $c->refuses(1, 'ALTER TABLE aligned_texts ' . join(', ', map {"ADD n$_ name DEFAULT a_name()"} 1 .. 4), '54000', qr/too big to be rewritten/, 'nor of such texts with their padding');
 same('a row of PLAIN texts fits by their short headers',
@@ -195,7 +195,7 @@ $c->sql(1, q{CREATE FUNCTION inner_check(int) RETURNS bool IMMUTABLE RETURN $1 >
 	CREATE DOMAIN cached AS int CHECK (outer_check(VALUE)); CREATE TABLE by_cached (k cached) PARTITION BY LIST (k)});
 same('a bound is checked by the domain of its key', 'SELECT 1::cached; CREATE TABLE by_cached_1 PARTITION OF by_cached FOR VALUES IN (1); INSERT INTO by_cached VALUES (1)', 'TABLE by_cached', 1);
 $c->refuses(1, 'SELECT 1::cached; ALTER FUNCTION inner_check RENAME TO other_check; CREATE TABLE nope PARTITION OF by_cached FOR VALUES IN (2)',
-	'42883', qr/inner_check/, 'as a new session reads it');
+	'42883', qr/inner_check/, 'as a new session reads it', no_hint => $c->major >= 19);
 refused('a temporary collation that the parser drops', q{CREATE COLLATION pg_temp.c (locale = 'C'); CREATE TABLE nope (a int DEFAULT ('1' COLLATE pg_temp.c)::int)});
 same('which a temporary table and a query may use', q{CREATE COLLATION pg_temp.c (locale = 'C'); CREATE TEMP TABLE tmp (a text COLLATE pg_temp.c); CREATE VIEW over_tmp AS SELECT a COLLATE pg_temp.c FROM tmp;
 	CREATE TABLE collated AS SELECT 'a' < 'b' COLLATE pg_temp.c AS less}, 'TABLE collated', 't');

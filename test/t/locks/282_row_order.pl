@@ -143,6 +143,10 @@ for my $plan (sort keys %disabled)
 		[ 'SELECT id FROM outbox ORDER BY at DESC FOR UPDATE', $descending ])
 	{
 		my ($sql, $expected) = @$_;
+
+		# In this plan, PostgreSQL 19 sorts the values of IN to remove duplicates.
+		$expected = join ' ', sort split ' ', $expected
+		  if $c->major >= 19 && $plan eq 'sort and loop' && $sql =~ /id\ IN/x;
 		is(join(' ', split ' ', outcome($one->run("BEGIN; $settings $sql"))), $expected, "$plan: $sql");
 		must($one, 'ROLLBACK');
 	}
