@@ -91,7 +91,8 @@ unlike($r->{out}, qr/work_mem/, 'one that may differ is none of its business');
 
 $c->sql(3, 'ALTER SYSTEM SET max_wal_senders = 0');
 $c->sql(3, 'ALTER SYSTEM SET wal_level = minimal');
-$c->sql(3, 'ALTER SYSTEM SET max_locks_per_transaction = 64');
+my $default_locks = $c->sql(1, 'SHOW max_locks_per_transaction');
+$c->sql(3, "ALTER SYSTEM SET max_locks_per_transaction = $default_locks");
 $c->alter_system(3, 'mgrepl.gcache_keep_pages_size' => '1000TB');
 MgCluster::wait_for('what waits for a restart', sub { doctor(1)->{out} =~ /^n3: settings wait for a restart: max_locks_per_transaction, max_wal_senders, wal_level$/m });
 pass('what waits for a restart');
@@ -101,7 +102,7 @@ $r = doctor(2);
 like($r->{out}, qr/^n3: $_/m, "found from another node: $_") for 'wal_level is minimal', 'max_wal_senders is 0', 'its disk has .* left for the log';
 unlike($r->{out}, qr/max_locks_per_transaction/, 'what was put right is gone');
 $c->sql(3, 'ALTER SYSTEM RESET ALL');
-$c->sql(3, 'ALTER SYSTEM SET max_locks_per_transaction = 64');
+$c->sql(3, "ALTER SYSTEM SET max_locks_per_transaction = $default_locks");
 like($r->{out}, qr/^n$_: it has the same system identifier as n1$/m, "n$_ is a plain copy") for 2, 3;
 like($r->{out}, qr/^n$_: data checksums are off$/m, "n$_ has no checksums") for $c->all;
 for my $i (2, 3, 1)

@@ -484,9 +484,11 @@ define('CREATE TABLE decoded (id int PRIMARY KEY, s varchar(9)) WITH (user_catal
 everywhere(2, 'ALTER TABLE decoded ADD y int DEFAULT itself(3), ALTER s TYPE text USING s', 'a table that cannot be written anew');
 
 # ---- values and constraints that an applier could judge otherwise ----
+# PostgreSQL 19 RC 1 itself fails on such a foreign key, unless the referenced table is partitioned.
+my $partitioned = $c->major < 19 ? '' : ' PARTITION BY LIST (k); CREATE TABLE all_spelled PARTITION OF spelled DEFAULT';
 # The cast to text is for the comparison of the nodes, whose SQL must not stumble over it.
 define('CREATE CAST (int AS text) WITH INOUT AS IMPLICIT', q{CREATE TYPE digit AS ENUM ('1')}, 'CREATE CAST (digit AS numeric) WITH INOUT AS IMPLICIT',
-	'CREATE TABLE spelled (k numeric PRIMARY KEY)', 'INSERT INTO spelled VALUES (1)', 'CREATE TABLE counted (k digit REFERENCES spelled)');
+	'CREATE TABLE spelled (k numeric PRIMARY KEY)' . $partitioned, 'INSERT INTO spelled VALUES (1)', 'CREATE TABLE counted (k digit REFERENCES spelled)');
 everywhere(1, q{INSERT INTO counted VALUES ('1')}, 'a foreign key whose values are cast by way of text');
 define('DROP TABLE counted', 'DROP CAST (int AS text)');
 define('CREATE TABLE numbered (o oid PRIMARY KEY)', 'CREATE TABLE loaded (o bigint REFERENCES numbered)');
