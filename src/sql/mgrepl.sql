@@ -616,6 +616,7 @@ BEGIN
     SELECT 'foreign-data wrapper', quote_ident(w.fdwname),
         concat_ws(' ', 'owner', pg_get_userbyid(w.fdwowner), 'rights', mgrepl.acl_text(w.fdwacl, 'F', w.fdwowner),
             nullif(w.fdwhandler, 0)::regprocedure, nullif(w.fdwvalidator, 0)::regprocedure,
+            'connection ' || nullif((to_jsonb(w) ->> 'fdwconnection')::regproc, 0)::regprocedure,
             (SELECT array_agg(k ORDER BY k COLLATE "C")::text FROM unnest(w.fdwoptions) k))
     FROM pg_foreign_data_wrapper w
     UNION ALL

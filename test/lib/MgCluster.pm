@@ -55,6 +55,13 @@ $ENV{PGCTLTIMEOUT} //= limit_s();
 # All that were founded, for the judge at the end.
 my @clusters;
 
+# Returns the major version of the PostgreSQL under test.  It needs no running server.
+sub installed_major
+{
+	my ($version) = run_command([qw(pg_config --version)]);
+	return ($version =~ /(\d+)/)[0];
+}
+
 # So long may it take here what takes $seconds (60) at most on a quiet machine.
 sub limit_s
 {

@@ -14,6 +14,7 @@ use strict;
 use warnings;
 
 use List::Util qw(any);
+use MgCluster;
 
 # The first gate is inside the statement.  The second follows it in the same transaction.
 our ($inner_gate, $final_gate) = (1, 2);
@@ -75,6 +76,7 @@ my %referenced  = (setup => 'CREATE TABLE @_other (id int PRIMARY KEY REFERENCES
 # inner    the places at which it reaches the inner gate; elsewhere it needs the final one
 # commits  it cannot run in a transaction block
 # writes   further statements of the concurrent writer
+# since    the first major version of PostgreSQL that has the statement
 # all_of   the kinds that run at once, each on its own table
 my %defaults = (shapes => 'ordinary partitioned partition', forms => 'alone transaction', inner => 'origin other');
 my %kinds    = (
@@ -98,6 +100,7 @@ my %kinds    = (
 	'check'              => { sql => $check, inner => 'origin' },
 	'validate-check'     => { setup => "$check NOT VALID", sql => 'ALTER TABLE TARGET VALIDATE CONSTRAINT c', inner => 'origin',
 		shapes => "$defaults{shapes} wide" },
+	'enforce-check'      => { since => 19, setup => "$check NOT ENFORCED", sql => 'ALTER TABLE TARGET ALTER CONSTRAINT c ENFORCED', inner => 'origin' },
 	'foreign-key'          => { %with_other, setup => $other, sql => "ALTER TABLE TARGET $reference", inner => '' },
 	'validate-foreign-key' => { %with_other, setup => "$other; ALTER TABLE TARGET $reference NOT VALID",
 		sql => 'ALTER TABLE TARGET VALIDATE CONSTRAINT f', inner => '', shapes => 'ordinary partition' },
@@ -132,6 +135,9 @@ my %kinds    = (
 	'vacuum-full'          => { %maintenance, sql => 'VACUUM FULL TARGET' },
 	'cluster'              => { setup => $index, sql => 'CLUSTER TARGET USING TARGET_pkey', inner => 'origin', shapes => 'ordinary partition' },
 	'cluster-tree'         => { %maintenance, %tree, sql => 'CLUSTER @ USING @_pkey' },
+	'repack'               => { since => 19, %maintenance, sql => 'REPACK TARGET' },
+	'repack-index'         => { since => 19, setup => $index, sql => 'REPACK TARGET USING INDEX TARGET_pkey', inner => 'origin',
+		shapes => 'ordinary partition' },
 	'reindex'              => { setup => 'CREATE INDEX ON @ (gate(k))', sql => 'REINDEX TABLE TARGET', shapes => 'ordinary partition' },
 	'reindex-tree'         => { %maintenance, %tree, sql => 'REINDEX TABLE @' },
 	'reindex-concurrently' => { %maintenance, sql => 'REINDEX TABLE CONCURRENTLY TARGET' },
@@ -191,6 +197,7 @@ sub cases
 	{
 		my %kind = (%defaults, %{ $kinds{$name} });
 
+		next if MgCluster::installed_major() < ($kind{since} // 0);
 		for my $shape (split ' ', $kind{shapes})
 		{
 			push @cases, map { _cases_of($name, $shape, $_) } split ' ', $kind{forms};

@@ -8,6 +8,7 @@
 #include "commands/defrem.h"
 
 #include "pg/catalog/ddl_tree.h"
+#include "pg/util/compat.h"
 
 Node *
 mgrepl_ddl_explained(Node *parsetree)
@@ -88,4 +89,16 @@ mgrepl_ddl_sets_flags(const Node *stmt)
 		for (size_t i = 0; i < lengthof(types); i++)
 			found += lfirst_node(AlterTableCmd, lc)->subtype == types[i];
 	return found == list_length(((const AlterTableStmt *) stmt)->cmds);
+}
+
+bool
+mgrepl_ddl_repack_has_option(Node *parsetree, const char *name)
+{
+	bool		is_on = false;
+	ListCell   *lc;
+
+	foreach(lc, IsA(parsetree, ClusterStmt) ? MgRepackOptions((ClusterStmt *) parsetree) : NIL)
+		if (strcmp(lfirst_node(DefElem, lc)->defname, name) == 0)
+			is_on = defGetBoolean(lfirst(lc));
+	return is_on;
 }

@@ -27,4 +27,7 @@ extern bool mgrepl_ddl_changes_partitions(const AlterTableStmt *stmt);
  */
 extern bool mgrepl_ddl_sets_flags(const Node *stmt);
 
+/* Returns true for a REPACK statement in which this Boolean option is on. */
+extern bool mgrepl_ddl_repack_has_option(Node *parsetree, const char *name);
+
 #endif							/* MGREPL_CATALOG_DDL_TREE_H */

@@ -24,6 +24,7 @@
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_collation.h"
+#include "catalog/pg_database.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_operator.h"
 #include "catalog/pg_proc.h"
@@ -145,6 +146,9 @@ read_name(FunctionCallInfo fcinfo, PGFunction input, Oid class)
 READS_NAME(regclassin, RelationRelationId)
 READS_NAME(regcollationin, CollationRelationId)
 READS_NAME(regconfigin, TSConfigRelationId)
+#ifdef F_REGDATABASEIN
+READS_NAME(regdatabasein, DatabaseRelationId)
+#endif
 READS_NAME(regdictionaryin, TSDictionaryRelationId)
 READS_NAME(regnamespacein, NamespaceRelationId)
 READS_NAME(regoperatorin, OperatorRelationId)
@@ -241,6 +245,9 @@ mgrepl_ddl_constants_install(void)
 		{F_REGCLASSIN, read_regclassin},
 		{F_REGCOLLATIONIN, read_regcollationin},
 		{F_REGCONFIGIN, read_regconfigin},
+#ifdef F_REGDATABASEIN
+		{F_REGDATABASEIN, read_regdatabasein},
+#endif
 		{F_REGDICTIONARYIN, read_regdictionaryin},
 		{F_REGNAMESPACEIN, read_regnamespacein},
 		{F_REGOPERATORIN, read_regoperatorin},

@@ -144,6 +144,52 @@ note_taken(Oid constraint)
 	mgrepl_ddl_taken = lappend(mgrepl_ddl_taken, object);
 }
 
+/* Returns a copy of the table's CHECK constraint with this name if it is NOT ENFORCED, or NULL. */
+static HeapTuple
+unenforced_check(Oid relid, const char *name)
+{
+	Oid			constraint = get_relation_constraint_oid(relid, name, true);
+	HeapTuple	tuple = SearchSysCacheCopy1(CONSTROID, ObjectIdGetDatum(constraint));
+	Form_pg_constraint form = HeapTupleIsValid(tuple) ? (Form_pg_constraint) GETSTRUCT(tuple) : NULL;
+
+	return form != NULL && form->contype == CONSTRAINT_CHECK && !MgIsEnforced(form) ? tuple : NULL;
+}
+
+/*
+ * Marks a CHECK constraint enforced and valid before ALTER CONSTRAINT ... ENFORCED runs, so that
+ * the command scans no rows.  The origin has checked them, and the expression could have another
+ * result here.
+ */
+static void
+take_as_enforced(Oid relid, const char *name)
+{
+	HeapTuple	named = unenforced_check(relid, name);
+	Relation	catalog;
+	ListCell   *lc;
+
+	if (named == NULL)
+		return;
+	LockRelationOid(relid, AccessExclusiveLock);
+	catalog = table_open(ConstraintRelationId, RowExclusiveLock);
+	foreach(lc, ((Form_pg_constraint) GETSTRUCT(named))->connoinherit ? list_make1_oid(relid) :
+			find_all_inheritors(relid, AccessExclusiveLock, NULL))
+	{
+		HeapTuple	tuple = unenforced_check(lfirst_oid(lc), name);
+		Form_pg_constraint form;
+
+		if (tuple == NULL)
+			continue;
+		form = (Form_pg_constraint) GETSTRUCT(tuple);
+		MgSetEnforced(form);
+		form->convalidated = true;
+		mgrepl_catalog_update(catalog, &tuple->t_self, tuple);
+		note_taken(form->oid);
+		CacheInvalidateRelcacheByRelid(lfirst_oid(lc));
+	}
+	table_close(catalog, RowExclusiveLock);
+	CommandCounterIncrement();
+}
+
 /* Marks constraints of this name valid: of a table, or (then relid is invalid) of a domain. */
 static void
 mark_valid(Oid relid, Oid domain, const char *name)
@@ -446,6 +492,10 @@ prepare_alter_table(AlterTableStmt *stmt, DdlApplying *applying)
 			case AT_AlterColumnType:
 				take_using_out(relid, castNode(ColumnDef, cmd->def));
 				take_references_out(stmt, relid, applying);
+				break;
+			case AT_AlterConstraint:
+				if (MgEnforcedName(cmd) != NULL)
+					take_as_enforced(relid, MgEnforcedName(cmd));
 				break;
 			case AT_SetTableSpace:
 				here(&cmd->name, false);

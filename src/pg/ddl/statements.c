@@ -40,6 +40,9 @@ static const DdlStatementType statement_types[] = {
 	[T_ListenStmt] = {.what = DDL_LOCAL},
 	[T_UnlistenStmt] = {.what = DDL_LOCAL},
 
+	/* WAIT concerns this server's own WAL */
+	MG_WAIT_STATEMENT_ROW(.what = DDL_LOCAL)
+
 	/* Their statements pass through the hook again, or their rows are captured */
 	[T_CallStmt] = {.what = DDL_LOCAL},
 	[T_DoStmt] = {.what = DDL_LOCAL},

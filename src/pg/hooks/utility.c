@@ -182,6 +182,21 @@ run_on_origin(const DdlCall *call)
 		mgrepl_pending_refuse();
 }
 
+/* The other nodes repeat ANALYZE, also if it is an option of VACUUM or REPACK. */
+static void
+note_analyzed(Node *parsetree)
+{
+	if (mgrepl_ddl_repack_has_option(parsetree, "analyze"))
+	{
+		VacuumStmt *analyze = makeNode(VacuumStmt);
+
+		analyze->rels = list_make1(MgRepackTarget((ClusterStmt *) parsetree));
+		parsetree = (Node *) analyze;
+	}
+	if (IsA(parsetree, VacuumStmt) && mgrepl_is_transparent() && !mgrepl_cron_job_is_on_each_node())
+		mgrepl_analyze_note((VacuumStmt *) parsetree);
+}
+
 /* A refresh would erase the record.  It is no error, because scripts refresh all of pg_matviews. */
 static bool
 refreshes_record(const RefreshMatViewStmt *stmt)
@@ -342,6 +357,5 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	if (mgrepl_is_transparent())
 		mgrepl_ddl_keep_logged(&call.pstmt, &call.query_string);
 	run_on_origin(&call);
-	if (IsA(parsetree, VacuumStmt) && mgrepl_is_transparent() && !mgrepl_cron_job_is_on_each_node())
-		mgrepl_analyze_note((VacuumStmt *) call.pstmt->utilityStmt);
+	note_analyzed(call.pstmt->utilityStmt);
 }

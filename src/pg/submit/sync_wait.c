@@ -479,7 +479,7 @@ mgrepl_sync_wait_concerns_only_session(const Node *parsetree)
 		case T_VariableShowStmt:
 			return true;
 		default:
-			return false;
+			return MgIsWaitStmt(parsetree);
 	}
 }
 

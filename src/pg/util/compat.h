@@ -593,6 +593,46 @@ MgCopyDefault(CopyFromState copy, int column)
 #define MgSetSubscribedState(sub, table, state)	UpdateSubscriptionRelState((sub), (table), (state), InvalidXLogRecPtr)
 #endif
 
+/* The foreign server that CREATE or ALTER SUBSCRIPTION names, or NULL */
+#if PG_VERSION_NUM >= 190000
+#define MgSubscriptionServer(stmt)	((stmt)->servername)
+#else
+#define MgSubscriptionServer(stmt)	NULL
+#endif
+
+/* ---- used by pg/followers/sequence_sync.c; earlier versions have no such worker ---- */
+#if PG_VERSION_NUM >= 190000
+#define MgIsSequenceWorker()		am_sequencesync_worker()
+#define MgPendingSequences(sub)		GetSubscriptionRelations((sub), false, true, true)
+#define MgRereadSubscription()		maybe_reread_subscription()
+#define MgFinishSequenceWorker()	FinishSyncWorker()
+#define MgSequenceRole(sequence) \
+	(MySubscription->runasowner ? GetUserId() : \
+	 member_can_set_role(GetUserId(), (sequence)->relowner) ? (sequence)->relowner : InvalidOid)
+#define MgSetSequenceCopied(sub, sequence, lsn) \
+	UpdateSubscriptionRelState((sub), (sequence), SUBREL_STATE_READY, (lsn), false)
+#else
+#define MgIsSequenceWorker()		false
+#define MgPendingSequences(sub)		NIL
+#define MgRereadSubscription()		((void) 0)
+#define MgFinishSequenceWorker()	((void) 0)
+#define MgSequenceRole(sequence)	InvalidOid
+#define MgSetSequenceCopied(sub, sequence, lsn)	((void) 0)
+#endif
+
+/*
+ * The lowest wal_level that allows logical slots.  At "replica", the WAL has enough information
+ * only while such a slot exists, and the creator of a slot must ask for that.
+ */
+#if PG_VERSION_NUM >= 190000
+#include "replication/logicalctl.h"
+#define MG_DECODING_WAL_LEVEL		WAL_LEVEL_REPLICA
+#define MgEnableLogicalDecoding()	EnsureLogicalDecodingEnabled()
+#else
+#define MG_DECODING_WAL_LEVEL		WAL_LEVEL_LOGICAL
+#define MgEnableLogicalDecoding()	((void) 0)
+#endif
+
 /* Fails if the slot is in use. */
 #if PG_VERSION_NUM >= 180000
 #define MgReplicationSlotAcquire(name)	ReplicationSlotAcquire(name, true, false)
@@ -751,6 +791,36 @@ MgCopyDefault(CopyFromState copy, int column)
 
 /* Does ANALYZE of a parent also analyze its inheritance children? */
 #define MG_ANALYZES_CHILDREN	(PG_VERSION_NUM >= 180000)
+
+/* ---- statements and types that are new in PostgreSQL 19 ---- */
+#if PG_VERSION_NUM >= 190000
+#define MG_WAIT_STATEMENT_ROW(...)	[T_WaitStmt] = {__VA_ARGS__},
+#define MgIsWaitStmt(stmt)			IsA(stmt, WaitStmt)
+#define MG_REGDATABASEOID			REGDATABASEOID
+
+/* The table and the options of REPACK.  CLUSTER has neither ANALYZE nor CONCURRENTLY. */
+#define MgRepackTarget(stmt)		((stmt)->relation)
+#define MgRepackOptions(stmt)		((stmt)->command == REPACK_COMMAND_REPACK ? (stmt)->params : NIL)
+
+/* The name of the constraint that an AT_AlterConstraint command makes ENFORCED, or NULL */
+static inline const char *
+MgEnforcedName(const AlterTableCmd *cmd)
+{
+	const ATAlterConstraint *change = castNode(ATAlterConstraint, cmd->def);
+
+	return change->alterEnforceability && change->is_enforced ? change->conname : NULL;
+}
+
+#define MgSetEnforced(constraint)	((constraint)->conenforced = true)
+#else
+#define MG_WAIT_STATEMENT_ROW(...)
+#define MgIsWaitStmt(stmt)			false
+#define MG_REGDATABASEOID			OID_MAX /* stands for no type */
+#define MgRepackTarget(stmt)		NULL
+#define MgRepackOptions(stmt)		NIL
+#define MgEnforcedName(cmd)			((const char *) NULL)
+#define MgSetEnforced(constraint)	((void) 0)
+#endif
 
 /* The contype of NOT NULL, which no table's constraint has before 18. */
 #define MG_CONSTRAINT_NOT_NULL	'n'

@@ -6,6 +6,7 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_database.h"
+#include "commands/dbcommands.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
@@ -67,6 +68,17 @@ mgrepl_names_hold_role(void)
 {
 	hold(mgrepl_key_hash_roles());
 	held.roles = true;
+}
+
+void
+mgrepl_names_hold_database(Oid database)
+{
+	const char *name;
+
+	LockSharedObject(DatabaseRelationId, database, 0, AccessShareLock);
+	name = get_database_name(database);
+	if (name != NULL)
+		hold(mgrepl_key_hash_other_database(name));
 }
 
 void

@@ -28,6 +28,9 @@ extern void mgrepl_names_hold(void);
 /* The same for names of roles, which hardly any statement changes. */
 extern void mgrepl_names_hold_role(void);
 
+/* The same for the name of a database.  It is locked, so DROP and RENAME on this node wait. */
+extern void mgrepl_names_hold_database(Oid database);
+
 /* Behind mgrepl_names_hold: the name of this table, too. */
 extern void mgrepl_names_hold_table(Oid relid);
 

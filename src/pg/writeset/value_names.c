@@ -12,6 +12,7 @@
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_collation.h"
+#include "catalog/pg_database.h"
 #include "catalog/pg_enum.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_operator.h"
@@ -19,6 +20,7 @@
 #include "catalog/pg_ts_config.h"
 #include "catalog/pg_ts_dict.h"
 #include "catalog/pg_type.h"
+#include "commands/dbcommands.h"
 #include "mb/pg_wchar.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
@@ -55,6 +57,7 @@ mgrepl_type_is_reg(Oid typid)
 		case REGNAMESPACEOID:
 		case REGCONFIGOID:
 		case REGDICTIONARYOID:
+		case MG_REGDATABASEOID:
 			return true;
 		default:
 			return false;
@@ -189,6 +192,8 @@ reg_cache(Oid type)
 			return AUTHOID;
 		case REGNAMESPACEOID:
 			return NAMESPACEOID;
+		case MG_REGDATABASEOID:
+			return DATABASEOID;
 		case REGCONFIGOID:
 			return TSCONFIGOID;
 		default:
@@ -222,6 +227,8 @@ hold_name(int cache, Oid object)
 
 	if (cache == AUTHOID)
 		mgrepl_names_hold_role();
+	else if (cache == DATABASEOID)
+		mgrepl_names_hold_database(object);
 	else
 		mgrepl_names_hold();
 	if (cache == NAMESPACEOID)
@@ -282,6 +289,9 @@ put_reg(const MgCodec *codec, StringInfo out, Datum value, bool is_held)
 			break;
 		case AUTHOID:
 			name.name = NameStr(((Form_pg_authid) GETSTRUCT(tuple))->rolname);
+			break;
+		case DATABASEOID:
+			name.name = NameStr(((Form_pg_database) GETSTRUCT(tuple))->datname);
 			break;
 		case NAMESPACEOID:
 			name.name = NameStr(((Form_pg_namespace) GETSTRUCT(tuple))->nspname);
@@ -398,6 +408,8 @@ find_reg(Oid type, char (*text)[NAMEDATALEN], int n)
 
 	if (cache == AUTHOID)
 		return n == 1 ? get_role_oid(name, true) : InvalidOid;
+	if (cache == DATABASEOID)
+		return n == 1 ? get_database_oid(name, true) : InvalidOid;
 	if (cache == NAMESPACEOID)
 		return n == 1 ? get_namespace_oid(name, true) : InvalidOid;
 	if (n < 2)

@@ -9,6 +9,7 @@ use strict;
 use warnings;
 
 use List::Util qw(any);
+use MgCluster;
 use MgPairs::Rows qw(add_shapes in_block one_of shape);
 
 my $objects = q{
@@ -50,6 +51,15 @@ my @templates = (
 	'CREATE OR REPLACE VIEW report_@ AS SELECT total_@(), # AS n',
 	'GRANT SELECT ON orders_@ TO team_@',
 	q{INSERT INTO diary_@ VALUES (#, 'good')});
+
+if (MgCluster::installed_major() >= 19)
+{
+	$objects .= '; ALTER TABLE diary_@ ADD CONSTRAINT positive CHECK (id > 0) NOT ENFORCED';
+	push @templates,
+	  'ALTER TABLE diary_@ ALTER CONSTRAINT positive ENFORCED',
+	  'GRANT UPDATE ON orders_@ TO team_@ GRANTED BY app',
+	  'REPACK orders_@ USING INDEX orders_@_pkey';
+}
 
 # The migrations run as "app", which is a member of both teams.  A team owns nothing.
 my @on_roles = (

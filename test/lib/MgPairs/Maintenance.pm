@@ -7,7 +7,10 @@ package MgPairs::Maintenance;
 use strict;
 use warnings;
 
+use MgCluster;
 use MgPairs::Rows qw(in_block on_rows one_of row_lock);
+
+my $has_repack = MgCluster::installed_major() >= 19;
 
 # A statement that leaves the keys alone locks the row under one name only.
 sub _lock_first_row
@@ -22,6 +25,8 @@ sub apply
 	my %parts = %$pair;
 	my @commands = ('VACUUM FULL t', 'VACUUM FREEZE t', 'REINDEX TABLE t');
 
+	push @commands, 'REPACK t' if $has_repack;
+
 	# PostgreSQL cannot rebuild the index of an exclusion constraint concurrently.
 	push @commands, 'REINDEX TABLE CONCURRENTLY t' if $pair->{shape}{sql} !~ /EXCLUDE/;
 
@@ -33,6 +38,7 @@ sub apply
 		  if rand() < 0.6;
 		my $older = $parts{shape}{name} eq 'unique' ? 't_pkey' : 't_id_key';
 		@commands = (("REINDEX INDEX CONCURRENTLY $older") x 3, 'CLUSTER t USING t_u_key');
+		push @commands, 'REPACK t USING INDEX t_u_key' if $has_repack;
 	}
 	return (
 		%parts,

@@ -25,7 +25,7 @@ sub parse_case
 
 	for my $line (split /\n/, $text)
 	{
-		my ($field, $value) = $line =~ /^(class|row|tests|sql): +(.+)/ or die "invalid line: $line\n";
+		my ($field, $value) = $line =~ /^(class|row|since|tests|sql): +(.+)/ or die "invalid line: $line\n";
 		if   ($field eq 'sql') { push @{ $case{sql} }, $value }
 		else                   { $case{$field} = $value }
 	}
@@ -75,6 +75,7 @@ my @statements;
 for my $case (@cases)
 {
 	my ($here, $tests) = @$case{qw(class tests)};
+	next if $c->major < ($case->{since} // 0);
 	for my $sql (@{ $case->{sql} })
 	{
 		push @statements, split /;\s*/, $sql;

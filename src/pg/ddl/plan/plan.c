@@ -644,6 +644,12 @@ mgrepl_ddl_plan_cluster(DdlPlan *plan, Node *parsetree)
 	Oid			index;
 
 	plan->what = DDL_LOCAL;
+	if (mgrepl_ddl_repack_has_option(parsetree, "concurrently"))
+	{
+		mgrepl_ddl_refuse(plan, "(CONCURRENTLY) is not supported in a replicated database",
+						  "Run REPACK without CONCURRENTLY on one desynced node at a time.");
+		return;
+	}
 	if (stmt->indexname == NULL || !OidIsValid(relid) || get_rel_persistence(relid) == RELPERSISTENCE_TEMP ||
 		IsCatalogRelationOid(relid) || IsToastNamespace(get_rel_namespace(relid)))
 		return;

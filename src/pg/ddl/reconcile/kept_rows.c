@@ -272,8 +272,9 @@ mgrepl_kept_rows_prepare(AlterTableStmt *stmt)
 static Node *
 make_constant(const FormData_pg_attribute *column, const OldValue *value)
 {
-	/* PostgreSQL stores no constant of type regrole, but casts an OID to it. */
-	Const	   *constant = makeNullConst(column->atttypid == REGROLEOID ? OIDOID : column->atttypid,
+	/* PostgreSQL stores no constant of these types, but casts an OID to them. */
+	bool		needs_cast = column->atttypid == REGROLEOID || column->atttypid == MG_REGDATABASEOID;
+	Const	   *constant = makeNullConst(needs_cast ? OIDOID : column->atttypid,
 										 column->atttypmod, column->attcollation);
 
 	MG_RUN_WITH_SETTINGS(MG_RUN_UNDO_SETS);
