@@ -36,7 +36,8 @@ typedef struct MgSubRow
 	" subscription = $1 AND relation = CASE $3 WHEN 0 THEN '' ELSE $3::regclass::text END "
 #define LOCAL_TABLES \
 	" (SELECT srrelid, srrelid::regclass::text AS relation, srsubstate AS state" \
-	"  FROM pg_subscription_rel WHERE srsubid = $2) l "
+	"  FROM pg_subscription_rel JOIN pg_class c ON c.oid = srrelid" \
+	"  WHERE srsubid = $2 AND relkind <> 'S') l "
 #define LOCAL_SLOT " (SELECT subslotname::text COLLATE \"C\" FROM pg_subscription WHERE oid = $2) "
 #define LOCAL_PUBLICATIONS \
 	" ARRAY(SELECT unnest(subpublications) FROM pg_subscription WHERE oid = $2 ORDER BY 1) "

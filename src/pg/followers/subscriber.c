@@ -37,6 +37,7 @@
 #include "pg/conflict/make_way.h"
 #include "pg/followers/incoming.h"
 #include "pg/followers/publisher.h"
+#include "pg/followers/sequence_sync.h"
 #include "pg/followers/sub_rows.h"
 #include "pg/followers/subscriber.h"
 #include "pg/node/shmem.h"
@@ -57,6 +58,7 @@ static enum
 {
 	WORKER_NEW,
 	WORKER_LOCAL,				/* its database was not replicated when it started */
+	WORKER_SEQUENCES,			/* it copies sequence values, and has no position */
 	WORKER_CONNECTING,
 	WORKER_APPLYING,			/* it has claimed its row */
 	WORKER_FAILED				/* it may still disable the subscription */
@@ -357,6 +359,12 @@ start_worker(void)
 	mgrepl_session_override("default_transaction_isolation", "read committed");
 	mgrepl_session_override("default_transaction_read_only", "off");
 	XactReadOnly = false;
+	if (MgIsSequenceWorker())
+	{
+		phase = WORKER_SEQUENCES;
+		mgrepl_sequence_sync_take_over();
+		return;
+	}
 
 	libpq = WalReceiverFunctions;
 	wrapped = *libpq;
@@ -438,6 +446,8 @@ on_transaction(XactEvent event, void *arg)
 		stop("the replication of its database has started or ended");
 	else if (phase == WORKER_APPLYING)
 		record_position();
+	else if (phase == WORKER_SEQUENCES)
+		ForceSyncCommit();		/* after a crash, a second copy could set a sequence back */
 }
 
 void

@@ -305,6 +305,18 @@ check_rename(const RenameStmt *stmt)
 				 errhint("Keep the name, or drop the subscription and create a new one.")));
 }
 
+/* The nodes without the subscription would allow a DROP SERVER that this node could not apply. */
+static void
+refuse_foreign_server(const char *server)
+{
+	if (server != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a subscription in a replicated database cannot use a foreign server"),
+				 errdetail("The subscription exists on one node, but the server on all nodes."),
+				 errhint("Use CONNECTION instead of SERVER.")));
+}
+
 bool
 mgrepl_subscription_run(const DdlCall *call, void (*run) (const DdlCall *))
 {
@@ -315,6 +327,7 @@ mgrepl_subscription_run(const DdlCall *call, void (*run) (const DdlCall *))
 	{
 		const CreateSubscriptionStmt *create = (CreateSubscriptionStmt *) tree;
 
+		refuse_foreign_server(MgSubscriptionServer(create));
 		stmt.row.name = create->subname;
 		stmt.is_create = true;
 		stmt.creates_slot = is_on(create->options, "create_slot", true);
@@ -325,6 +338,7 @@ mgrepl_subscription_run(const DdlCall *call, void (*run) (const DdlCall *))
 		const AlterSubscriptionStmt *alter = (AlterSubscriptionStmt *) tree;
 		DefElem    *slot = named_option(alter->options, "slot_name");
 
+		refuse_foreign_server(MgSubscriptionServer(alter));
 		stmt.row.name = alter->subname;
 		stmt.sets_slot = slot != NULL && strcmp(defGetString(slot), "none") != 0;
 		stmt.sets_publications = alter->publication != NIL;
