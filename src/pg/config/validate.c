@@ -246,7 +246,8 @@ check_slots(const Trial *trial)
 	LWLockRelease(ReplicationSlotControlLock);
 	level = level != NULL ? level : "replica";
 	if (is_changed(trial, "wal_level") &&
-		(has_logical ? pg_strcasecmp(level, "logical") != 0 :
+		(has_logical && MG_DECODING_WAL_LEVEL == WAL_LEVEL_LOGICAL ?
+		 pg_strcasecmp(level, "logical") != 0 :
 		 n_slots > 0 && pg_strcasecmp(level, "minimal") == 0))
 		return "a replication slot needs a higher level";
 	if (limit == NULL || !parse_int(limit, &room, 0, NULL))

@@ -60,9 +60,11 @@ mgrepl_copy_allows_merging(void)
 {
 	bool		found = false;
 
-	if (!XLogLogicalInfoActive())
+	if (wal_level < MG_DECODING_WAL_LEVEL)
 		return true;
 	(void) GetTopTransactionId();
+	if (!XLogLogicalInfoActive())
+		return true;
 	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
 	for (int i = 0; i < max_replication_slots && !found; i++)
 	{

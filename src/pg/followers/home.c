@@ -27,6 +27,7 @@
 #include "pg/node/final_error.h"
 #include "pg/submit/read_index.h"
 #include "pg/submit/wait.h"
+#include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/visit.h"
 #include "sst/settings.h"
@@ -357,7 +358,7 @@ mgrepl_home_watch(long pause_ms)
 	MemoryContext caller = CurrentMemoryContext;
 	const ErrorData *error;
 
-	if (wal_level < WAL_LEVEL_LOGICAL || !mgrepl_slot_home ||
+	if (wal_level < MG_DECODING_WAL_LEVEL || !mgrepl_slot_home ||
 		mgrepl_node_state_for_clients() != MG_NODE_SYNCED)
 		return pause_ms;
 	if (!mgrepl_deadline_passed(due_us) || (visit != NULL && !mgrepl_visit_has_exited(visit)))

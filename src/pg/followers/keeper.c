@@ -97,6 +97,7 @@ create_copy(const MgSlotEntry *entry)
 	LogicalDecodingContext *ctx;
 
 	MgCreateLogicalSlot(entry->name, RS_EPHEMERAL);
+	MgEnableLogicalDecoding();
 	ctx = MgCreateFirstDecodingContext(entry->plugin, MG_LOCAL_WAL_READER);
 	DecodingContextFindStartpoint(ctx);
 	FreeDecodingContext(ctx);

@@ -108,6 +108,16 @@ note_feedback(StringInfo message)
 		send_keepalive(false);
 }
 
+/* A subscriber asks for the oldest running commit.  Without an answer, it keeps all dead rows. */
+static void
+refuse_status_request(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("cannot use retain_dead_tuples with a cluster slot"),
+			 errhint("Turn the option off in the subscription.")));
+}
+
 static void
 read_replies(void)
 {
@@ -115,6 +125,8 @@ read_replies(void)
 
 	while (!sender.is_done && (MgClientHasBufferedData() || poll(&client, 1, 0) > 0))
 	{
+		int			kind;
+
 		pq_startmsgread();
 		if (pq_peekbyte() != 'd')
 		{
@@ -126,8 +138,11 @@ read_replies(void)
 		if (pq_getmessage(&sender.message, PQ_SMALL_MESSAGE_LIMIT) != 0)
 			hang_up();
 		sender.heard_us = mgrepl_now_us();
-		if (pq_getmsgbyte(&sender.message) == 'r')
+		kind = pq_getmsgbyte(&sender.message);
+		if (kind == 'r')
 			note_feedback(&sender.message);
+		else if (kind == 'p')
+			refuse_status_request();
 	}
 }
 

@@ -79,7 +79,7 @@ mgrepl_logical_message_apply(const mg_event *event)
 	prefix = mg_read_bytes(&r, len);
 	if (prefix == NULL || memchr(prefix, '\0', len) != NULL)
 		mgrepl_value_damaged("a logical message");
-	if (!XLogLogicalInfoActive())
+	if (wal_level < MG_DECODING_WAL_LEVEL)
 		return;					/* nobody can read it here */
 	name = pnstrdup((const char *) prefix, len);
 	(void) MgLogLogicalMessage(name, (const char *) r.p, mg_reader_left(&r));

@@ -28,7 +28,7 @@ mgrepl_probe_decoding(void)
 	const char *name = psprintf("mgrepl_self_test_%d", MyProcPid);
 	LogicalDecodingContext *created;
 
-	if (wal_level < WAL_LEVEL_LOGICAL)
+	if (wal_level < MG_DECODING_WAL_LEVEL)
 		mgrepl_probe_skip("wal_level is not \"logical\"");
 	if (list_length(mgrepl_local_slots_all()) >= max_replication_slots)
 		mgrepl_probe_postpone("no replication slot is free");
