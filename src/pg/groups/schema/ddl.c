@@ -317,7 +317,7 @@ check_publication(Node *stmt)
 
 	if (IsA(stmt, CreatePublicationStmt))
 		name = ((CreatePublicationStmt *) stmt)->pubname;
-	else if (IsA(stmt, AlterPublicationStmt) && alter->pubobjects != NIL &&
+	else if (IsA(stmt, AlterPublicationStmt) && alter->options == NIL &&
 			 alter->action != AP_DropObjects)
 		name = alter->pubname;
 	else
