@@ -41,13 +41,13 @@ static const char *const local_patterns[] = {
 	/* archiving and recovery */
 	"archive_*", "basic_archive.*", "recovery_min_apply_delay",
 	/* paths */
-	"config_file", "log_directory", "krb_server_keyfile", "extension_destdir",
+	"config_file", "log_directory", "krb_server_keyfile", "extension_destdir", "hosts_file",
 	/* addresses */
 	"listen_addresses", "port", "unix_socket_*", "bonjour*", "cluster_name",
 	/* TLS */
 	"ssl", "ssl_*",
 	/* The server would not start if the operating system lacks what these ask for. */
-	"huge_page*", "*shared_memory_type", "max_stack_depth", "io_method", NULL
+	"huge_page*", "*shared_memory_type", "max_stack_depth", "io_method", "timing_clock_source", NULL
 };
 
 /* These may hold a secret, and Debian's tools need a postgresql.conf that every user can read. */
