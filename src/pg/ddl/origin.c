@@ -442,7 +442,9 @@ cluster_in_steps(const DdlCall *call, DdlPlan *plan, bool is_alone)
 	}
 	plan->what = DDL_LOCAL;
 	mgrepl_ddl_call_planned(call, plan);
-	if (is_alone)
+
+	/* REPACK (ANALYZE) has committed, and has removed the snapshot itself. */
+	if (is_alone && ActiveSnapshotSet())
 		PopActiveSnapshot();
 }
 

@@ -150,9 +150,12 @@ unenforced_check(Oid relid, const char *name)
 {
 	Oid			constraint = get_relation_constraint_oid(relid, name, true);
 	HeapTuple	tuple = SearchSysCacheCopy1(CONSTROID, ObjectIdGetDatum(constraint));
-	Form_pg_constraint form = HeapTupleIsValid(tuple) ? (Form_pg_constraint) GETSTRUCT(tuple) : NULL;
+	Form_pg_constraint form;
 
-	return form != NULL && form->contype == CONSTRAINT_CHECK && !MgIsEnforced(form) ? tuple : NULL;
+	if (!HeapTupleIsValid(tuple))
+		return NULL;
+	form = (Form_pg_constraint) GETSTRUCT(tuple);
+	return form->contype == CONSTRAINT_CHECK && !MgIsEnforced(form) ? tuple : NULL;
 }
 
 /*

@@ -273,8 +273,9 @@ static Node *
 make_constant(const FormData_pg_attribute *column, const OldValue *value)
 {
 	/* PostgreSQL stores no constant of these types, but casts an OID to them. */
-	bool		needs_cast = column->atttypid == REGROLEOID || column->atttypid == MG_REGDATABASEOID;
-	Const	   *constant = makeNullConst(needs_cast ? OIDOID : column->atttypid,
+	Oid			type = column->atttypid;
+	bool		needs_cast = type == REGROLEOID || type == MG_REGDATABASEOID;
+	Const	   *constant = makeNullConst(needs_cast ? OIDOID : type,
 										 column->atttypmod, column->attcollation);
 
 	MG_RUN_WITH_SETTINGS(MG_RUN_UNDO_SETS);
