@@ -8,9 +8,12 @@ use Test::More;
 
 plan skip_all => 'needs PostgreSQL 19' if MgCluster::installed_major() < 19;
 
+MgLogs::expect(qr/deleted rows to detect conflicts would not be removed/);
+
 my $table = 'CREATE TABLE t (id int PRIMARY KEY)';
 my $c     = MgCluster->new(nodes => 2, mode => 'transparent', calm => 1,
-	conf => "wal_level = replica\n", setup => "$table; CREATE PUBLICATION p FOR TABLE t");
+	conf => "wal_level = replica\nmax_slot_wal_keep_size = 1GB\n",
+	setup => "$table; CREATE PUBLICATION p FOR TABLE t");
 my $level = 'SHOW effective_wal_level';
 
 is($c->sql(1, q{SELECT result FROM mgrepl.self_test() WHERE patch = 'decoding'}),

@@ -115,6 +115,11 @@ $c->sql(1, 'SET client_min_messages = error; CREATE PUBLICATION feed FOR TABLE c
 $c->refuses(1, "SET client_min_messages = error; $_", '0A000', qr/would\ omit/x, $_)
   for 'ALTER PUBLICATION feed ADD TABLE job',
   map { "CREATE PUBLICATION p FOR $_" } 'TABLE job', 'ALL TABLES', 'TABLES IN SCHEMA public';
+if ($c->major >= 19)
+{
+	$c->refuses(1, 'BEGIN; CREATE PUBLICATION p; ALTER PUBLICATION p SET ALL TABLES',
+		'0A000', qr/would\ omit/x, 'SET ALL TABLES');
+}
 $_->sql(1, q{CREATE TYPE size AS ENUM ('large', 'small')}) for $rig->groups;
 $c->sql(1, q{CREATE TYPE size AS ENUM ('small', 'large')});
 $c->refuses(1, "BEGIN; CREATE TABLE t (k int, v $_); SELECT mgrepl.shard_table('t', 'k', 2)",
