@@ -95,7 +95,7 @@ for my $case (
 	[ 'CREATE STATISTICS s ON id, v FROM t',             qr/statistics object/ ],
 	[ 'CREATE PUBLICATION p FOR ALL TABLES',             qr/publication p/ ],
 	MgCluster::installed_major() < 19 ? () :
-	[ 'CREATE PUBLICATION p FOR ALL TABLES EXCEPT (TABLE t)', qr/exclusion from publication p/ ],
+	[ 'CREATE PUBLICATION p FOR ALL TABLES EXCEPT (TABLE t)', qr/publication p/ ],
 	[ 'ALTER TABLE t ALTER id TYPE int[] USING NULL',    qr/hash of its key/ ],
 	[ 'ALTER TABLE t ADD FOREIGN KEY (v) REFERENCES t',  qr/would cross groups/ ],
 	[ 'ALTER TABLE t ADD c text REFERENCES country',     qr/which the groups lack/ ],

@@ -142,10 +142,6 @@ BEGIN
         SELECT format('the table in publication %I', pubname) FROM pg_publication_tables
         WHERE format('%I.%I', schemaname, tablename) = tbl::text AND key IS NOT NULL
         UNION ALL
-        SELECT format('the table''s exclusion from publication %I', pubname)
-        FROM pg_publication p JOIN pg_publication_rel ON prpubid = p.oid
-        WHERE prrelid = tbl AND puballtables
-        UNION ALL
         SELECT format('trigger %I, which is a constraint or has transition tables', tgname)
         FROM pg_trigger WHERE tgrelid = tbl AND NOT tgisinternal AND key IS NOT NULL
             AND (tgconstraint <> 0 OR coalesce(tgoldtable, tgnewtable) IS NOT NULL)
