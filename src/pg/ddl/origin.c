@@ -33,6 +33,7 @@
 #include "tcop/utility.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
@@ -439,6 +440,9 @@ cluster_in_steps(const DdlCall *call, DdlPlan *plan, bool is_alone)
 	{
 		mgrepl_ddl_next_transaction();
 		PushActiveSnapshot(GetTransactionSnapshot());
+
+		/* The statement's memory must survive the commit inside REPACK (ANALYZE). */
+		MemoryContextSwitchTo(PortalContext);
 	}
 	plan->what = DDL_LOCAL;
 	mgrepl_ddl_call_planned(call, plan);
