@@ -114,6 +114,10 @@ audits(1, 'functions',
 	'SELECT bump()', 'DO $$BEGIN CREATE TABLE inner_table (n int); DROP TABLE inner_table; END$$');
 audits(2, 'maintenance', 'VACUUM account', 'ANALYZE account', 'CREATE DATABASE other',
 	'DROP DATABASE other', 'CREATE EXTENSION tsm_system_rows', 'DROP EXTENSION tsm_system_rows');
+audits(1, "CREATE EXTENSION does not call a user's operator", 'CREATE SCHEMA mine',
+	q{CREATE FUNCTION mine.fail(name, name) RETURNS bool LANGUAGE plpgsql AS 'BEGIN RAISE division_by_zero; END'},
+	'CREATE OPERATOR mine.= (LEFTARG = name, RIGHTARG = name, FUNCTION = mine.fail)',
+	'SET search_path = mine, pg_catalog', 'CREATE EXTENSION tsm_system_rows');
 audits(3, 'sequences and locks', q{SELECT setval('account_id_seq', 100)},
 	'INSERT INTO account DEFAULT VALUES', 'SELECT pg_advisory_lock(1)', 'NOTIFY channel',
 	'BEGIN ISOLATION LEVEL SERIALIZABLE', 'LOCK account', 'DELETE FROM account WHERE id > 100', 'COMMIT');

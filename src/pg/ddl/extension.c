@@ -155,6 +155,8 @@ find_needed(const char *name, const char *version, const char *schema, mg_buf *q
 	PushActiveSnapshot(GetLatestSnapshot());
 	MG_RUN_WITH_SETTINGS(0);
 	{
+		/* The user's own operators and types must not run here, where nothing is audited. */
+		mgrepl_run_set("search_path", "pg_catalog, pg_temp");
 		mgrepl_audit_omit();
 		if (SPI_connect() != SPI_OK_CONNECT ||
 			SPI_execute_with_args(needed_sql, 2, types, values, nulls, true, 0) != SPI_OK_SELECT)
