@@ -374,7 +374,8 @@ mgrepl_barrier_mark_groups(const char *name, const List *groups, int lock_ms, in
 	if (!are_all_groups(groups))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("a node group was added or dropped during the mark")));
+				 errmsg("a node group was added or dropped during the mark"),
+				 mgrepl_errfinal()));
 	foreach(cell, remotes)
 		mgrepl_remote_send(lfirst(cell), sql);
 	foreach(cell, remotes)

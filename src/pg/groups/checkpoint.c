@@ -358,6 +358,7 @@ schedule_next(Schedule *schedule, const Round *round, const ErrorData *error)
 {
 	int64		interval_us = interval_ms * INT64CONST(1000);
 	int64		now_us = mgrepl_now_us();
+	MgEvidence	evidence = {.database = MyDatabaseId, .database_name = round->database_name};
 	const char *why;
 
 	schedule->backoff = error != NULL && round->has_stopped_commits ?
@@ -376,11 +377,10 @@ schedule_next(Schedule *schedule, const Round *round, const ErrorData *error)
 		return;
 	why = error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE ? error->message :
 		"the table of commit tokens stayed locked, or a query node did not answer";
-	if (mgrepl_condition_raise(MG_COND_CHECKPOINT_OLD, (MgEvidence) {
-			.detail = psprintf("it has taken no global checkpoint for " INT64_FORMAT " s: %s",
+	evidence.detail = psprintf("it has taken no global checkpoint for " INT64_FORMAT " s: %s",
 							   (int64) ((now_us - schedule->failing_since_us) / USECS_PER_SEC),
-							   why),
-			.database = MyDatabaseId, .database_name = round->database_name}))
+							   why);
+	if (mgrepl_condition_raise(MG_COND_CHECKPOINT_OLD, evidence))
 		ereport(LOG,
 				(errmsg("mgrepl: could not take a global checkpoint: %s", why),
 				 error->detail != NULL ? errdetail_internal("%s", error->detail) : 0));

@@ -66,7 +66,8 @@ mgrepl_remote_deadline(int timeout_ms)
 	int64		now = now_ms();
 
 	/* A rollback after the limit must not cost the connections to healthy groups. */
-	int64		deadline_ms = InterruptHoldoffCount > 0 ? Max(limit_ms, now + CLEANUP_MS) : limit_ms;
+	int64		deadline_ms = InterruptHoldoffCount > 0 ?
+		Max(limit_ms, now + CLEANUP_MS) : limit_ms;
 
 	if (group_timeout_ms > 0)
 		deadline_ms = Min(deadline_ms, now + group_timeout_ms);

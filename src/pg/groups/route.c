@@ -34,7 +34,7 @@ mgrepl_route_attach(ForeignScan *scan, const MgRouteKey *key, List *texts, List 
 {
 	List	   *hash = list_make2_oid(key->hash_function, key->collation);
 
-	scan->fdw_private = lappend(scan->fdw_private, list_make4(key->value, hash, texts, tables));
+	mgrepl_fdw_add_extra(scan, list_make4(key->value, hash, texts, tables));
 }
 
 /* Returns the hash of this execution's key.  A null matches no row, so any shard can answer. */
@@ -80,7 +80,7 @@ static ForeignScan *
 follow_route(ForeignScanState *state, int flags)
 {
 	ForeignScan *scan = makeNode(ForeignScan);
-	const List *route = llast(((ForeignScan *) state->ss.ps.plan)->fdw_private);
+	const List *route = mgrepl_fdw_extra((ForeignScan *) state->ss.ps.plan);
 	const List *texts = list_nth(route, ROUTE_TEXTS);
 	uint64		hash = hash_key(route, &state->ss.ps);
 	StringInfoData sql;
@@ -99,7 +99,7 @@ follow_route(ForeignScanState *state, int flags)
 		scan->fs_server = GetForeignServerIdByRelId(shard);
 	}
 	appendStringInfoString(&sql, strVal(llast(texts)));
-	scan->fdw_private = list_delete_last(list_copy(scan->fdw_private));
+	mgrepl_fdw_remove_extra(scan);
 	mgrepl_fdw_replace_sql(scan, sql.data);
 	return scan;
 }
@@ -111,7 +111,7 @@ begin_scan(ForeignScanState *state, int flags)
 	BeginForeignScan_function begin = scan->operation == CMD_SELECT ?
 		wrapped.BeginForeignScan : wrapped.BeginDirectModify;
 
-	if (scan->fdw_private == NIL || !IsA(llast(scan->fdw_private), List))
+	if (mgrepl_fdw_extra(scan) == NIL)
 	{
 		begin(state, flags);
 		return;

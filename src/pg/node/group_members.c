@@ -79,6 +79,16 @@ find(Oid server)
 	return NULL;
 }
 
+/* The caller holds the lock. */
+static MgGroupHealth *
+find_unused(void)
+{
+	for (int i = 0; i < MG_GROUPS_MAX; i++)
+		if (!is_in_use(&table->groups[i]))
+			return &table->groups[i];
+	return NULL;
+}
+
 bool
 mgrepl_group_health_is_current(const MgGroupHealth *health)
 {
@@ -126,9 +136,8 @@ mgrepl_group_members_publish(MgGroupHealth *health)
 	entry = find(health->server);
 	if (entry != NULL && entry->fingerprint == health->fingerprint)
 		merge_notes(health, entry);
-	for (int i = 0; entry == NULL && i < MG_GROUPS_MAX; i++)
-		if (!is_in_use(&table->groups[i]))
-			entry = &table->groups[i];
+	if (entry == NULL)
+		entry = find_unused();
 	if (entry != NULL)
 		*entry = *health;
 	LWLockRelease(mgrepl_shared->status_lock);

@@ -58,6 +58,27 @@ mgrepl_fdw_replace_sql(ForeignScan *scan, char *sql)
 	linitial(scan->fdw_private) = makeString(sql);
 }
 
+void
+mgrepl_fdw_add_extra(ForeignScan *scan, List *extra)
+{
+	scan->fdw_private = lappend(scan->fdw_private, extra);
+}
+
+/* The library's own lists never end with a list. */
+List *
+mgrepl_fdw_extra(const ForeignScan *scan)
+{
+	if (scan->fdw_private == NIL || !IsA(llast(scan->fdw_private), List))
+		return NIL;
+	return llast(scan->fdw_private);
+}
+
+void
+mgrepl_fdw_remove_extra(ForeignScan *scan)
+{
+	scan->fdw_private = list_delete_last(list_copy(scan->fdw_private));
+}
+
 Integer *
 mgrepl_fdw_scan_fetch_size(const ForeignScan *scan)
 {

@@ -36,6 +36,14 @@ extern Integer *mgrepl_fdw_scan_fetch_size(const ForeignScan *scan);
 /* Replaces the SQL in the list of a scan or a change, without modifying the old element. */
 extern void mgrepl_fdw_replace_sql(ForeignScan *scan, char *sql);
 
+/*
+ * A scan or a change can carry one list of the caller's, which the library must not see.  The
+ * second function returns it, or NIL.  The third gives the scan a new private list without it.
+ */
+extern void mgrepl_fdw_add_extra(ForeignScan *scan, List *extra);
+extern List *mgrepl_fdw_extra(const ForeignScan *scan);
+extern void mgrepl_fdw_remove_extra(ForeignScan *scan);
+
 /* Adds a condition in parentheses to the SQL of a scan of one table. */
 extern void mgrepl_fdw_scan_add_condition(ForeignScan *scan, const char *condition);
 
