@@ -74,7 +74,7 @@ test-versions:
 
 test-major-upgrade:
 	@command -v micromamba >/dev/null || { echo "$@ needs micromamba to install both versions" >&2; exit 2; }
-	@VERSIONS=$${VERSIONS:-18} TIER=tap TESTS="145 355 356" bash test/versions
+	@VERSIONS="$${VERSIONS:-18 19}" TIER=tap TESTS="145 355 356" bash test/versions
 
 .PHONY: test-lto
 test-asserts test-lto:
