@@ -1,9 +1,9 @@
 /*
  * cli/restore/wal_scan.c - see wal_scan.h.
  *
- * The layout of pages and records is that of xlog_internal.h and xlogrecord.h, which is the same
- * in all supported versions.  pg_waldump was rejected, because it omits the time of a mark, and
- * must have the major version of the archive.
+ * The layout of pages and records is that of xlog_internal.h and xlogrecord.h, which differs in only
+ * one flag between the supported versions.  pg_waldump was rejected, because it omits the time of a
+ * mark, and must have the major version of the archive.
  */
 #include "cli/restore/wal_scan.h"
 
@@ -12,7 +12,9 @@
 #define PAGE_BYTES_MAX			65536
 #define SHORT_HEADER_BYTES		24
 #define CONTINUES_RECORD		0x0001	/* XLP_FIRST_IS_CONTRECORD */
-#define ABANDONS_RECORD			0x0008	/* XLP_FIRST_IS_OVERWRITE_CONTRECORD */
+#define ABANDONS_RECORD			0x0004	/* XLP_FIRST_IS_OVERWRITE_CONTRECORD */
+#define ABANDONS_RECORD_UP_TO_18 0x0008
+#define PAGE_MAGIC_OF_18		0xD118	/* XLOG_PAGE_MAGIC, which grows with each version */
 
 #define RM_XLOG					0
 #define XLOG_SWITCH				0x40
@@ -156,6 +158,14 @@ skip_record(uint32_t remaining, const uint8_t *page, uint32_t page_bytes, uint32
 		ENDED : GOES_ON;
 }
 
+/* Returns true if the page replaces the rest of a record that a crash has cut short. */
+static bool
+abandons_record(const page_header *header)
+{
+	return header->info &
+		(header->magic > PAGE_MAGIC_OF_18 ? ABANDONS_RECORD : ABANDONS_RECORD_UP_TO_18);
+}
+
 /* Reads the records of a page from offset `at`.  With `only_rest`, it begins no new one. */
 static outcome
 scan_page(const cli_wal_scan *scan, record *r, const uint8_t *page, uint32_t page_bytes,
@@ -165,8 +175,8 @@ scan_page(const cli_wal_scan *scan, record *r, const uint8_t *page, uint32_t pag
 	outcome		result = GOES_ON;
 
 	memcpy(&header, page, sizeof(header));
-	if (header.info & ABANDONS_RECORD)
-		r->remaining = 0;		/* a crash has cut it short */
+	if (abandons_record(&header))
+		r->remaining = 0;
 	else if (r->remaining > 0)
 		result = (header.info & CONTINUES_RECORD) && header.remaining == r->remaining ?
 			continue_record(scan, r, page, page_bytes, &at) : DAMAGED;
