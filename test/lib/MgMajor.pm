@@ -135,4 +135,10 @@ sub major_of
 	return ((run_command([ "$bindir/postgres", '-V' ]))[0] =~ /(\d+)/)[0];
 }
 
+# Returns a parameter that only the earlier version has, and a value for it.
+sub removed_setting
+{
+	return major_of($old_bindir) <= 15 ? qw(force_parallel_mode off) : qw(escape_string_warning on);
+}
+
 1;

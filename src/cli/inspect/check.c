@@ -851,7 +851,7 @@ check(const char *name, PGresult *tables, bool repairs, int code)
 	" WHEN 'membership' THEN substring(definition FROM 'admin_option\": .') ELSE " UNQUOTED("words") " END AS definition" \
 	" FROM @definitions(), regexp_replace(split_part(definition, ' expressions: ', 1), '=MAINTAIN[*]?/[^=]*(?==REFERENCES)', '', 'g') facts," \
 	" regexp_replace(facts, '[^ ,]*=MAINTAIN[*]?/[^ ,]*,|,?[^ ,]*=MAINTAIN[*]?/[^ ,]*" \
-	"|, \"((dat|coll)(locale|iculocale|icurules)|dathasloginevt|pubgencols)\": (\"[^\"]*\"|[a-z]+)', '', 'g') words" \
+	"|, \"((dat|coll)(locale|iculocale|icurules)|dathasloginevt|pubgencols|puballsequences)\": (\"[^\"]*\"|[a-z]+)', '', 'g') words" \
 	" WHERE NOT (class IN ('role', 'membership') AND name ~ '^pg_') AND (class, left(definition, 2)) NOT IN (('constraint', 'n '), ('type', 'm '))) p"
 
 #define HASHES_OF(definitions) "SELECT coalesce(jsonb_object_agg(name, hash), '{}') FROM (" \

@@ -127,7 +127,7 @@ static const char settings_sql[] =
 
 static const char initdb_sql[] =
 "SELECT pg_encoding_to_char(encoding), bytes_per_wal_segment >> 20,"
-" data_page_checksum_version > 0, current_setting('data_directory_mode') = '0750',"
+" current_setting('data_checksums') = 'on', current_setting('data_directory_mode') = '0750',"
 " current_setting('config_file') FROM pg_database, pg_control_init() WHERE datname = 'template0'";
 
 static const char peer_sql[] =

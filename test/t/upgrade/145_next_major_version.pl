@@ -7,6 +7,7 @@ use warnings;
 
 use IPC::Run;
 use MgCluster;
+use MgMajor ();
 use MgTypes;
 use Test::More;
 
@@ -47,8 +48,8 @@ sub invitation { my ($i) = @_; return [ 'join', succeeds(on_first('invite', "n$i
 
 # Without an invitation, the transfer role has only the privileges that release 1.3 gave it.
 succeeds(create($c->add_place, ['init'], qw(--node-name=n1 --database=main --invite=),
-	map { "--set=$_" } 'unix_socket_directories=' . $c->node(1)->host,
-	qw(fsync=off shared_buffers=16MB work_mem=5MB vacuum_defer_cleanup_age=0 mgrepl.suspect_timeout=60s mgrepl.inactive_timeout=300s)));
+	map { "--set=$_" } 'unix_socket_directories=' . $c->node(1)->host, join('=', MgMajor::removed_setting()),
+	qw(fsync=off shared_buffers=16MB work_mem=5MB mgrepl.suspect_timeout=60s mgrepl.inactive_timeout=300s)));
 $c->sql(1, q{
 CREATE EXTENSION mgrepl;
 CREATE SCHEMA closed;
@@ -84,6 +85,9 @@ CREATE VIEW mails_joined AS SELECT NULLIF(a, 'a') AS n, CASE a WHEN 'a' THEN 1 E
 	FROM mails JOIN mails AS m USING (id, a, p) GROUP BY 1, 2, 3, 4;
 CREATE VIEW view AS SELECT id, upper(v) AS v FROM t;
 CREATE MATERIALIZED VIEW sums AS SELECT m, count(*) FROM t GROUP BY m;
+CREATE TYPE span AS RANGE (subtype = float8);
+SET client_min_messages = error;
+CREATE PUBLICATION published FOR TABLE t;	-- 18 and 19 have further options
 CREATE DATABASE second OWNER owner;
 REVOKE ALL ON DATABASE second FROM PUBLIC;
 \c second
@@ -151,6 +155,30 @@ for my $node ($later[0], 1)
 		my $r;
 		MgCluster::wait_for($sql, sub { $r = $c->try($node, $sql); return $r->{ok} || $r->{sqlstate} ne '40001' });
 		ok($r->{ok}, 'on a node of version ' . ($node == 1 ? $was : $now) . ': ' . substr $sql, 0, 70) or diag($r->{err});
+	}
+}
+
+# ---- statements that the versions understand differently ----
+if ($now >= 19)
+{
+	$c->sql(1, 'CREATE EXTENSION btree_gist; CREATE TABLE odd (id int PRIMARY KEY, address inet, v text)');
+	my $result = q{SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = 'odd'::regclass
+		UNION ALL SELECT opcname FROM pg_index JOIN pg_opclass c ON c.oid = indclass[0] WHERE indrelid = 'odd'::regclass
+		UNION ALL SELECT pubname FROM pg_publication UNION ALL SELECT odd::text FROM odd ORDER BY 1};
+	for my $case (
+		[ 1, q{SET standard_conforming_strings = off; SET escape_string_warning = off;} . "\n" . q{ALTER TABLE odd ALTER v SET DEFAULT 'a\tb'} ],
+		[ 1, 'CREATE INDEX ON odd USING gist (address)' ],
+		[ 3, 'CREATE INDEX ON odd USING gist (address)' ],
+		[ 3, 'CREATE PUBLICATION sequences FOR ALL SEQUENCES' ],
+		[ 3, 'INSERT INTO odd VALUES (1) ON CONFLICT (id) DO SELECT FOR UPDATE RETURNING id' ],
+		[ 3, 'REPACK odd USING INDEX odd_pkey' ])
+	{
+		my ($node, $sql) = @$case;
+		my $r = $c->try($node, $sql);
+		note($r->{ok} ? 'accepted' : $r->{err});
+		$c->settle;
+		is(join('|', map { $c->sql($_, $result) } 2 .. 4), join('|', ($c->sql(1, $result)) x 3),
+			'all nodes or none have the result of ' . $sql =~ s/.*\n//r);
 	}
 }
 

@@ -14,11 +14,15 @@ plan skip_all => 'needs a mount namespace' if !$ENV{MG_INSIDE};
 
 my ($old, $new) = map { MgMajor::major_of($_) } $MgMajor::old_bindir, $MgMajor::new_bindir;
 mkdir place($_) or BAIL_OUT("$_: $!") for qw(bin lib etc space);
+my ($removed, $value) = MgMajor::removed_setting();
 
 # Node c is a Debian cluster.  The mount is visible only to this test.
-symlink "$MgMajor::old_bindir/..", place("lib/$old");
-symlink "$MgMajor::new_bindir/..", place("lib/$new");
-ends(start('mount', '--bind', place('lib'), '/usr/lib/postgresql'), 0, qr/^/, 'both versions');
+if ($MgMajor::new_bindir ne "/usr/lib/postgresql/$new/bin")
+{
+	symlink "$MgMajor::old_bindir/..", place("lib/$old");
+	symlink "$MgMajor::new_bindir/..", place("lib/$new");
+	ends(start('mount', '--bind', place('lib'), '/usr/lib/postgresql'), 0, qr/^/, 'both versions');
+}
 ends(start('pg_createcluster', $old, 'main', '-d', place('c'), '-l', place('c.log'), '-p', port('c'),
 		'-s', place('bin'), '-o', 'ssl=off', '-o', 'external_pid_file=' . place("$old-main.pid"),
 		qw(--locale=C -- -N -A trust)), 0, qr/main/, 'pg_createcluster');
@@ -72,8 +76,8 @@ ends(start(upgrade('a', '--new-bindir=' . place('bin'))), 2, qr/does not contain
 ends(start(upgrade('a', '--undo')), 5, qr/no interrupted upgrade/, 'nothing to undo');
 for my $case (
 	[ q{SELECT pg_create_physical_replication_slot('s')}, q{SELECT pg_drop_replication_slot('s')}, qr/"s" would be lost/ ],
-	[ 'ALTER SYSTEM SET vacuum_defer_cleanup_age = 0', 'ALTER SYSTEM RESET vacuum_defer_cleanup_age', qr/vacuum_defer/ ],
-	[ q{CREATE PROCEDURE p() SET force_parallel_mode = off LANGUAGE sql AS ''}, 'DROP PROCEDURE p', qr/force_parallel_mode.*cannot restore/s ],
+	[ "ALTER SYSTEM SET $removed = $value", "ALTER SYSTEM RESET $removed", qr/$removed/ ],
+	[ "CREATE PROCEDURE p() SET $removed = $value LANGUAGE sql AS ''", 'DROP PROCEDURE p', qr/$removed.*cannot restore/s ],
   )
 {
 	sql('a', 'crm', $case->[0]);
