@@ -93,7 +93,8 @@ PG_FUNCTION_INFO_V1(mgrepl_member_rows);
 
 /* ---- commands ---- */
 
-static int
+/* Not inlined, because GCC would then warn that a caller's longjmp could clobber the variable. */
+static pg_noinline int
 provider_procno(void)
 {
 	int			procno;

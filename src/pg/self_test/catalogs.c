@@ -150,13 +150,14 @@ grantor_among(Oid first, Oid second)
 		{first, BOOTSTRAP_SUPERUSERID, options}, {second, BOOTSTRAP_SUPERUSERID, options}
 	};
 	Acl		   *acl = make_empty_acl();
+	List	   *roles = list_make2_oid(first, second);
 	volatile Oid grantor;
 
 	for (size_t i = 0; i < lengthof(items); i++)
 		acl = aclupdate(acl, &items[i], ACL_MODECHG_ADD, BOOTSTRAP_SUPERUSERID, DROP_RESTRICT);
 	PG_TRY();
 	{
-		mgrepl_role_order_begin(list_make2_oid(first, second));
+		mgrepl_role_order_begin(roles);
 		grantor = grantor_for_monitor(acl);
 	}
 	PG_FINALLY();
