@@ -46,7 +46,6 @@
 #include "catalog/pg_enum.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_range.h"
-#include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "commands/trigger.h"
 #include "common/hashfn.h"
@@ -67,6 +66,7 @@
 
 #include "core/writeset.h"
 #include "pg/capture/evaluate.h"
+#include "pg/capture/foreign_key.h"
 #include "pg/capture/keys.h"
 #include "pg/capture/known_keys.h"
 #include "pg/capture/new_uuids.h"
@@ -624,10 +624,11 @@ build_foreign_key(MgRelInfo *info, MgRelKeys *keys, HeapTuple constraint, const 
 	keys->n_foreign++;
 }
 
-/* Returns true if an operator of the foreign key is not immutable, as for date and timestamptz. */
+/* Returns true if an operator or a cast of the foreign key is not immutable. */
 static bool
 compares_by_settings(HeapTuple constraint)
 {
+	Oid			referencing = ((Form_pg_constraint) GETSTRUCT(constraint))->conrelid;
 	int			n;
 	AttrNumber	conkey[INDEX_MAX_KEYS];
 	AttrNumber	confkey[INDEX_MAX_KEYS];
@@ -635,7 +636,7 @@ compares_by_settings(HeapTuple constraint)
 
 	DeconstructFkConstraintRow(constraint, &n, conkey, confkey, equal, NULL, NULL, NULL, NULL);
 	for (int i = 0; i < n; i++)
-		if (op_volatile(equal[i]) != PROVOLATILE_IMMUTABLE)
+		if (mgrepl_foreign_key_uses_settings(get_atttype(referencing, conkey[i]), equal[i]))
 			return true;
 	return false;
 }

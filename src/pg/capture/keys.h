@@ -144,7 +144,7 @@ extern void mgrepl_keys_referenced(const MgRelKeys *keys, Relation rel, TupleTab
 /* Does the table have an identity, and are all its keys hashes of plain columns? */
 extern bool mgrepl_keys_are_plain(const MgRelKeys *keys);
 
-/* Does a foreign key find the table's rows by an operator that can depend on settings? */
+/* Does a foreign key find the table's rows by a comparison that can depend on settings? */
 extern bool mgrepl_keys_referenced_by_settings(const MgRelKeys *keys);
 
 /* Is the column part of a unique index, an exclusion constraint or a foreign key? */

@@ -21,9 +21,12 @@ CREATE TABLE by_code (id bigint REFERENCES parent (code));
 CREATE TABLE late (id int REFERENCES parent INITIALLY DEFERRED);
 CREATE TABLE day (at timestamptz PRIMARY KEY);
 CREATE TABLE event (day date REFERENCES day);
+CREATE TABLE clock (at timetz PRIMARY KEY);
+CREATE TABLE alarm (at time REFERENCES clock);
 CREATE TABLE p1 (id int PRIMARY KEY); CREATE TABLE c1 (id int REFERENCES p1);
 CREATE TABLE p2 (id int PRIMARY KEY); CREATE TABLE c2 (id int REFERENCES p2);
 INSERT INTO parent SELECT n, n FROM generate_series(1, 400) n;
+INSERT INTO clock VALUES ('12:00+09');
 INSERT INTO day VALUES ('2000-01-01 00:00+09')});
 my ($watcher, $one, $two) = map { $c->session($_) } 1, 1, 2;
 my $orphans = 'SELECT count(*) FROM (TABLE child UNION ALL TABLE by_code UNION ALL TABLE late) c'
@@ -87,11 +90,15 @@ $c->one_gives_way('optimistic mode', 'INSERT INTO child VALUES (60)',
 
 # ---- a parent that only the session's time zone finds ----
 
+# The zone affects the operator for "day", and the cast for "clock".
 must($two, q{BEGIN; SET LOCAL timezone = 'Asia/Tokyo'; INSERT INTO event VALUES ('2000-01-01');
-	PREPARE TRANSACTION 'zone'});
+	INSERT INTO alarm VALUES ('12:00'); PREPARE TRANSACTION 'zone'});
 $c->settle;
-is($c->sql($_, q{SELECT xmax <> '0' FROM day}), 't', "node $_ locks the parent in that zone")
-  for $c->all;
+for my $table (qw(day clock))
+{
+	is($c->sql($_, "SELECT xmax <> '0' FROM $table"), 't', "node $_ locks the $table in that zone")
+	  for $c->all;
+}
 must($two, q{COMMIT PREPARED 'zone'});
 
 # ---- a failed check has read the parent's table ----
