@@ -48,7 +48,7 @@ static const char *const per_node_names[] = {
 
 	/* features of the operating system, which the trial does not test */
 	"dynamic_shared_memory_type", "huge_page_size", "huge_pages", "io_method",
-	"max_files_per_process", "shared_memory_type",
+	"max_files_per_process", "shared_memory_type", "timing_clock_source",
 
 	/* maintenance of one node; these would also prevent mgrepl.reset() */
 	"default_transaction_read_only", "mgrepl.osu_method", "mgrepl.replicate"
