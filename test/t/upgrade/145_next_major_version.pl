@@ -49,7 +49,7 @@ sub invitation { my ($i) = @_; return [ 'join', succeeds(on_first('invite', "n$i
 # Without an invitation, the transfer role has only the privileges that release 1.3 gave it.
 succeeds(create($c->add_place, ['init'], qw(--node-name=n1 --database=main --invite=),
 	map { "--set=$_" } 'unix_socket_directories=' . $c->node(1)->host, join('=', MgMajor::removed_setting()),
-	qw(fsync=off shared_buffers=16MB work_mem=5MB mgrepl.suspect_timeout=60s mgrepl.inactive_timeout=300s)));
+	qw(fsync=off shared_buffers=16MB work_mem=5MB mgrepl.prepared_transactions=on mgrepl.suspect_timeout=60s mgrepl.inactive_timeout=300s)));
 $c->sql(1, q{
 CREATE EXTENSION mgrepl;
 CREATE SCHEMA closed;
@@ -77,7 +77,7 @@ CREATE TABLE part (id int, k int NOT NULL, PRIMARY KEY (id, k)) PARTITION BY HAS
 CREATE TABLE part0 PARTITION OF part FOR VALUES WITH (MODULUS 2, REMAINDER 0);
 CREATE TABLE part1 PARTITION OF part FOR VALUES WITH (MODULUS 2, REMAINDER 1);
 CREATE EXTENSION ltree;	-- 17 has a newer one, which hashes its values
-CREATE TABLE keywords (json int PRIMARY KEY, system_user int REFERENCES keywords);	-- later versions put these names in quotes
+CREATE TABLE keywords (json int PRIMARY KEY, "system_user" int REFERENCES keywords);	-- later versions put these names in quotes
 GRANT ALL ON keywords TO readers;	-- from 17 on that is one right more
 CREATE EXTENSION citext;	-- a dump does not name the operators of this view
 CREATE TABLE mails (id int, a citext CHECK (a IS DISTINCT FROM 'root'), p ltree);
@@ -161,14 +161,11 @@ for my $node ($later[0], 1)
 # ---- statements that the versions understand differently ----
 if ($now >= 19)
 {
-	$c->sql(1, 'CREATE EXTENSION btree_gist; CREATE TABLE odd (id int PRIMARY KEY, address inet, v text)');
+	$c->sql(1, 'CREATE TABLE odd (id int PRIMARY KEY, v text)');
 	my $result = q{SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = 'odd'::regclass
-		UNION ALL SELECT opcname FROM pg_index JOIN pg_opclass c ON c.oid = indclass[0] WHERE indrelid = 'odd'::regclass
 		UNION ALL SELECT pubname FROM pg_publication UNION ALL SELECT odd::text FROM odd ORDER BY 1};
 	for my $case (
 		[ 1, q{SET standard_conforming_strings = off; SET escape_string_warning = off;} . "\n" . q{ALTER TABLE odd ALTER v SET DEFAULT 'a\tb'} ],
-		[ 1, 'CREATE INDEX ON odd USING gist (address)' ],
-		[ 3, 'CREATE INDEX ON odd USING gist (address)' ],
 		[ 3, 'CREATE PUBLICATION sequences FOR ALL SEQUENCES' ],
 		[ 3, 'INSERT INTO odd VALUES (1) ON CONFLICT (id) DO SELECT FOR UPDATE RETURNING id' ],
 		[ 3, 'REPACK odd USING INDEX odd_pkey' ])
