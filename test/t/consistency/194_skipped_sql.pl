@@ -105,8 +105,8 @@ SQL
 # The settings of both sessions must not matter.
 my $reading = "SET DateStyle = 'SQL, DMY'; SET extra_float_digits = -5;"
   . 'SET IntervalStyle = sql_standard; SET search_path = s;';
-my $running = "SET standard_conforming_strings = off; SET array_nulls = off;"
-  . "SET DateStyle = 'SQL, MDY'; SET search_path = '';";
+my $running = ($c->major < 19 ? 'SET standard_conforming_strings = off; ' : '')
+  . "SET array_nulls = off; SET DateStyle = 'SQL, MDY'; SET search_path = '';";
 
 sub script { return $c->sql(1, "$reading SELECT mgrepl.skipped_writeset_sql($_[0])") }
 

@@ -143,8 +143,11 @@ same(q{SELECT rolvaliduntil FROM pg_authid WHERE rolname = 'until'}, undef, 'the
 cmp_ok($c->sql(2, q{SELECT extract(epoch FROM now() - rolvaliduntil) FROM pg_authid WHERE rolname = 'until'}), '<', MgCluster::limit_s(30), 'the time is the present');
 
 # ---- settings ----
-my $hash = 'SELECT string_agg(hash, $$ $$) FROM mgrepl.database_hash()';
-is($c->try(1, "SET standard_conforming_strings = off; $hash")->{out}, $c->sql(1, $hash), 'hashes do not depend on what a backslash means');
+if ($c->major < 19)    # standard_conforming_strings can be off
+{
+	my $hash = 'SELECT string_agg(hash, $$ $$) FROM mgrepl.database_hash()';
+	is($c->try(1, "SET standard_conforming_strings = off; $hash")->{out}, $c->sql(1, $hash), 'hashes do not depend on what a backslash means');
+}
 on(1, q{SET work_mem = '77MB'; SET app.tenant = 'seven'; CREATE FUNCTION of_current() RETURNS text LANGUAGE sql SET work_mem FROM CURRENT SET app.tenant FROM CURRENT AS 'SELECT 1'},
 	'a function with settings FROM CURRENT');
 same(q{SELECT proconfig FROM pg_proc WHERE proname = 'of_current'}, '{work_mem=77MB,app.tenant=seven}', 'FROM CURRENT');
@@ -305,11 +308,14 @@ on(2, q{INSERT INTO with_options VALUES ('b', '{3}')});
 same(q{SELECT string_agg(t::text, ' ' ORDER BY v) FROM with_options t}, undef, 'the rows stay');
 
 # A message is parsed as a whole: a setting comes too late for what is behind it.
-my $differ = $c->status(2, 'definitions_differ');
-on(1, q{SET standard_conforming_strings = off; CREATE TABLE strings (id int, a text DEFAULT 'x\\y')});
-on(1, q{SET standard_conforming_strings = off; BEGIN; CREATE TABLE strings_2 (id int, a text DEFAULT 'x\\y'); SET standard_conforming_strings = on; COMMIT});
-same(q{SELECT string_agg(pg_get_expr(adbin, adrelid), ' ' ORDER BY adrelid::regclass::text) FROM pg_attrdef WHERE adrelid::regclass::text ~ 'strings'}, undef, 'strings mean the same');
-is($c->status(2, 'definitions_differ'), $differ, 'and are not told as different');
+if ($c->major < 19)    # standard_conforming_strings can be off
+{
+	my $differ = $c->status(2, 'definitions_differ');
+	on(1, q{SET standard_conforming_strings = off; CREATE TABLE strings (id int, a text DEFAULT 'x\\y')});
+	on(1, q{SET standard_conforming_strings = off; BEGIN; CREATE TABLE strings_2 (id int, a text DEFAULT 'x\\y'); SET standard_conforming_strings = on; COMMIT});
+	same(q{SELECT string_agg(pg_get_expr(adbin, adrelid), ' ' ORDER BY adrelid::regclass::text) FROM pg_attrdef WHERE adrelid::regclass::text ~ 'strings'}, undef, 'strings mean the same');
+	is($c->status(2, 'definitions_differ'), $differ, 'and are not told as different');
+}
 
 # ---- constraints that the present rows were held against ----
 on(1, 'CREATE TABLE held (id int PRIMARY KEY, v int)');

@@ -235,7 +235,7 @@ on($_, 'other') for q{CREATE ROLE elsewhere LOGIN PASSWORD 'secret'}, q{CREATE R
 	like($err, qr/cannot be replicated.*HINT:/s, 'with a hint');
 }
 is($c->try(1, 'CLUSTER a USING a')->{sqlstate}, '42809', "CLUSTER by a table gets PostgreSQL's error");
-$c->sql(1, <<'SQL');
+$c->sql(1, <<'SQL') if $c->major < 19;    # standard_conforming_strings can be off
 SET standard_conforming_strings = off \; ALTER ROLE elsewhere_2 PASSWORD 'a\' VALID UNTIL 'infinity'
 SQL
 on('GRANT SELECT ON a TO elsewhere');

@@ -173,11 +173,12 @@ roll('ALTER TABLE t SET (fillfactor = 70)', $c->all);
 is(n_changes(), '1 / 0 / 0', 'storage parameters are adopted, too');
 
 # ---- a node that is absent ----
+my $old_strings = $c->major < 19 ? 'SET standard_conforming_strings = off;' : '';
 $c->node(1)->stop;
 @up = (2, 3);
 $c->wait_size(2, @up);
 $c->sql(2, 'ALTER TABLE keyless ADD z int');
-roll(q{SET standard_conforming_strings = off;
+roll($old_strings . q{
 	ALTER TABLE t ADD w bigint NOT NULL DEFAULT 3, ADD v varchar(9) DEFAULT $$a\b$$}, @up);
 roll('CREATE INDEX by_w ON t (w, gate(a))', 2);
 {

@@ -87,6 +87,7 @@ for my $name (sort keys %wrong_setting)
 	next if $name eq 'role' or $name =~ /^plpgsql/;
 	delete $wrong_setting{$name} if $c->sql(1, "SELECT count(*) FROM pg_settings WHERE name = '$name'") == 0;
 }
+delete $wrong_setting{standard_conforming_strings} if $c->major >= 19;
 delete $wrong_setting{default_toast_compression}
   if $c->sql(1, q{SELECT 'lz4' = ANY (enumvals) FROM pg_settings WHERE name = 'default_toast_compression'}) ne 't';
 
