@@ -344,7 +344,8 @@ for my $pair (@obstacles)
 	is($c->status(2, 'node_state'), 'SYNCED', "node 2 has done: $statement");
 	eval { $s->quit };
 }
-$c->log_like(2, qr/57P01 .*FATAL:  terminating connection because a temporary object .*\n.*HINT/, 'a session that is ended so is told why');
+my $sender = $c->major >= 19 ? qr/.*DETAIL:  Signal sent by .*\n/ : '';
+$c->log_like(2, qr/57P01 .*FATAL:  terminating connection because a temporary object .*\n$sender.*HINT/, 'a session that is ended so is told why');
 
 # An index that was made on this node only is dropped, though nobody says so.
 $c->{may_differ} = qr/alone/;
