@@ -134,6 +134,11 @@ $c->sql(1, q{UPDATE pg_class SET reltuples = 1000, relpages = 10 WHERE relname =
 	for my $who ($s, $other)
 	{
 		my $r = $who->run('CREATE VIEW v AS SELECT a FROM gives()');
+		if ($c->major >= 19)
+		{
+			ok($who->run('DROP VIEW pg_temp.v')->{ok}, 'PostgreSQL makes a view of it temporary') or diag($r->{err});
+			$r = $who->run('CREATE FUNCTION nope() RETURNS bigint RETURN (SELECT count(*) FROM gives())');
+		}
 		is($r->{sqlstate}, '0A000', ($who == $s ? 'its session' : 'another one') . ' cannot build a permanent object on it') or diag($r->{err});
 	}
 	$other->quit;
