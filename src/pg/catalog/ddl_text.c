@@ -117,6 +117,27 @@ mgrepl_ddl_require_readable(const char *sql)
 				 errhint("Rephrase the statement, and report this as a bug in mgrepl.")));
 }
 
+/*
+ * Both values of the setting give the same tokens up to the first ordinary string constant that has
+ * a backslash.  So the scan stops there, and never reaches text that only the other value can read.
+ */
+bool
+mgrepl_ddl_depends_on_strings(const char *sql)
+{
+	core_yy_extra_type extra;
+	core_yyscan_t scanner = scanner_init(sql, &extra, &ScanKeywords, ScanKeywordTokens);
+	core_YYSTYPE value;
+	YYLTYPE		location;
+	int			token;
+	bool		depends = false;
+
+	MgScanStrings(extra, true);
+	while (!depends && (token = core_yylex(&value, &location, scanner)) != 0)
+		depends = token == SCONST_TOKEN && sql[location] == '\'' && strchr(value.str, '\\') != NULL;
+	scanner_finish(scanner);
+	return depends;
+}
+
 bool
 mgrepl_ddl_strings_of(const char *sql, Node *parsetree)
 {

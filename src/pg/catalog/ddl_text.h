@@ -15,6 +15,9 @@
  */
 extern bool mgrepl_ddl_strings_of(const char *sql, Node *parsetree);
 
+/* Does standard_conforming_strings change the meaning of a string constant in this text? */
+extern bool mgrepl_ddl_depends_on_strings(const char *sql);
+
 /* Before a text travels: ERROR 0A000 if no node could parse it. */
 extern void mgrepl_ddl_require_readable(const char *sql);
 

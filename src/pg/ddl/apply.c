@@ -40,6 +40,7 @@
 #include "utils/timestamp.h"
 
 #include "core/writeset.h"
+#include "pg/catalog/ddl_text.h"
 #include "pg/ddl/apply.h"
 #include "pg/ddl/constants.h"
 #include "pg/ddl/plan/databases.h"
@@ -51,6 +52,7 @@
 #include "pg/ddl/retry.h"
 #include "pg/ddl/run.h"
 #include "pg/patch/process.h"
+#include "pg/util/compat.h"
 #include "pg/util/run_as.h"
 #include "pg/util/session.h"
 #include "pg/writeset/environment.h"
@@ -111,13 +113,31 @@ take_setting(const char *name, const char *value, Oid role)
 		mgrepl_environment_lacks(name, value);
 }
 
+/*
+ * Raises an error if this node would read a string constant differently from the origin, because
+ * PostgreSQL 19 cannot turn standard_conforming_strings off.  In a trial, that refuses the statement.
+ */
+static void
+require_same_strings(const char *origin_value, const char *sql)
+{
+	if (strcmp(origin_value, "off") == 0 && MgStandardStrings && mgrepl_ddl_depends_on_strings(sql))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("PostgreSQL %d cannot read a backslash in a string with standard_conforming_strings off; use E'...'",
+						MG_PG_MAJOR)));
+}
+
 static void
 take_settings(const MgStatement *st)
 {
 	Oid			session_user = known_role(st->session_user);
 
 	for (int i = 0; i < st->n_settings; i++)
+	{
 		take_setting(st->names[i], st->values[i], i < st->n_checked ? GetUserId() : session_user);
+		if (strcmp(st->names[i], "standard_conforming_strings") == 0)
+			require_same_strings(st->values[i], st->sql);
+	}
 }
 
 void

@@ -165,8 +165,18 @@ if ($now >= 19)
 	$c->sql(1, 'CREATE TABLE odd (id int PRIMARY KEY, v text)');
 	my $result = q{SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = 'odd'::regclass
 		UNION ALL SELECT pubname FROM pg_publication UNION ALL SELECT odd::text FROM odd ORDER BY 1};
+	my $off = "SET standard_conforming_strings = off; SET escape_string_warning = off;\n";
+	for my $literal (q{'a\tb'}, q{N'a\tb'}, q{'a\'b'}, qq{'a'\n'\\tb'})
+	{
+		like($c->try(1, "${off}ALTER TABLE odd ALTER v SET DEFAULT $literal")->{err}, qr/cannot read a backslash/,
+			'a string that the versions read differently is refused: ' . $literal =~ s/\n/ /r);
+	}
+	for my $literal (q{'ab'}, q{$$a\b$$}, q{/* \\ */ E'a\tc'})
+	{
+		is($c->try(1, "${off}ALTER TABLE odd ALTER v SET DEFAULT $literal")->{err}, '', "... but not $literal");
+	}
 	for my $case (
-		[ 1, q{SET standard_conforming_strings = off; SET escape_string_warning = off;} . "\n" . q{ALTER TABLE odd ALTER v SET DEFAULT 'a\tb'} ],
+		[ 1, $off . q{ALTER TABLE odd ALTER v SET DEFAULT 'a\tb'} ],
 		[ 3, 'CREATE PUBLICATION sequences FOR ALL SEQUENCES' ],
 		[ 3, 'INSERT INTO odd VALUES (1) ON CONFLICT (id) DO SELECT FOR UPDATE RETURNING id' ],
 		[ 3, 'REPACK odd USING INDEX odd_pkey' ])
