@@ -253,11 +253,12 @@ release_advisory(const Advisory *which, FunctionCallInfo fcinfo)
 	return which->own(fcinfo);
 }
 
-/* A function that returns void ignores the Boolean result. */
+/* A function that waits returns void, which an alias with another result type reads as zero. */
 static Datum
 take_advisory(PG_FUNCTION_ARGS)
 {
 	const Advisory *which = find_advisory(fcinfo->flinfo->fn_oid);
+	Datum		is_held;
 
 	uses_session_locks |= which->of_session;
 	if (which->of_session)
@@ -267,8 +268,14 @@ take_advisory(PG_FUNCTION_ARGS)
 
 	/* A parallel worker is a holder of its own, whose locks end with it. */
 	if (mgrepl_is_transparent() && mgrepl_ddl_is_replicated_here())
-		PG_RETURN_BOOL(hold_advisory(which, fcinfo));
-	return mgrepl_cluster_locks_apply() ? reserve_advisory(which, fcinfo) : which->own(fcinfo);
+		is_held = BoolGetDatum(hold_advisory(which, fcinfo));
+	else if (mgrepl_cluster_locks_apply())
+		is_held = reserve_advisory(which, fcinfo);
+	else
+		return which->own(fcinfo);
+	if (which->tries)
+		return is_held;
+	PG_RETURN_VOID();
 }
 
 /* Returns true if the session and its transaction both hold this lock, in whichever modes. */
