@@ -2,7 +2,8 @@
 #
 # A file of accepted differences is a unified diff from a standalone server's output to a cluster's.
 # Each hunk starts with "@@ CAUSE" instead of line numbers, so it stays valid when a minor release
-# adds statements elsewhere.  "@@ CAUSE sometimes" marks a hunk that depends on timing.
+# adds statements elsewhere.  "@@ CAUSE sometimes" marks a hunk that depends on timing or on
+# the major version.
 #
 # A hunk is a hash with its "lines", its "cause" and the flag "sometimes".
 
