@@ -459,6 +459,22 @@ implies_its_collations(Node *expression)
 	return equal(derived, expression);
 }
 
+/* An assignment's cast stays implicit, because an explicit one would truncate a string. */
+static char *
+text_of_expression(Node *expression, Oid relid)
+{
+	char	   *sql;
+
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		mgrepl_deparse_fix_settings();
+		sql = deparse_expression(expression, deparse_context_for(get_rel_name(relid), relid), false,
+								 false);
+	}
+	MG_END_RUN();
+	return sql;
+}
+
 char *
 mgrepl_deparse_expression(Expr *expression, Oid relid, Index table, List **values)
 {
@@ -473,14 +489,7 @@ mgrepl_deparse_expression(Expr *expression, Oid relid, Index table, List **value
 	if (context.failed || !implies_its_collations(adapted))
 		return NULL;
 
-	/* An assignment's cast stays implicit, because an explicit one would truncate a string. */
-	MG_RUN_WITH_SETTINGS(0);
-	{
-		mgrepl_deparse_fix_settings();
-		sql = deparse_expression(adapted, deparse_context_for(get_rel_name(relid), relid), false,
-								 false);
-	}
-	MG_END_RUN();
+	sql = text_of_expression(adapted, relid);
 	*values = context.values;
 	return psprintf("(%s)", sql);
 }
