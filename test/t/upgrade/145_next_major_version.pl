@@ -15,7 +15,7 @@ my $earlier = $ENV{MG_EARLIER_POSTGRESQL};
 plan skip_all => 'needs two major versions: MG_EARLIER_POSTGRESQL' if !$earlier;
 
 my $c = MgCluster->empty(postgresql => $earlier);
-MgLogs::expect(qr/insufficient to publish logical changes/, qr/nonstandard use of escape/);
+MgLogs::expect(qr/insufficient to publish logical changes/, qr/nonstandard use of (?:escape|\\') in a string/);
 
 # Runs the mgreplctl of a node's version.
 sub ctl
