@@ -162,7 +162,8 @@ must($_, 'ROLLBACK') for @holders;
 is(must($two, 'SELECT pg_try_advisory_xact_lock(3)'), 't', 'the node goes on afterward');
 
 # ---- an alias with another result type, as in PostgreSQL's isolation suite ----
-must($two, q{CREATE FUNCTION lock_alias(bigint) RETURNS int LANGUAGE internal AS 'pg_advisory_xact_lock_int8'});
+must($two, q{CREATE FUNCTION lock_alias(bigint) RETURNS int
+	LANGUAGE internal AS 'pg_advisory_xact_lock_int8'});
 is(must($two, 'SELECT lock_alias(3)'), 0, 'an alias returns what it does on one server');
 
 done_testing();
