@@ -189,7 +189,7 @@ own_conninfo(void)
 						"user", mgrepl_dump_here.superuser, "dbname", mgrepl_database, "application_name", "mgrepl sst", NULL});
 }
 
-/* docs/appendix/transfer-details.md describes what such a program is given and what it has to do. */
+/* docs/admin/state-transfer.md describes what such a program is given and what it has to do. */
 static void
 script_program(mg_program *p, MgSst *sst)
 {

@@ -2,7 +2,7 @@
  * pg/util/waits.h - what a process waits for here, by name.
  *
  * From PostgreSQL 17 on pg_stat_activity shows these names as wait_event; before, it has only
- * "Extension" for all of them.  docs/appendix/monitoring-interfaces.md explains them.
+ * "Extension" for all of them.  docs/reference/monitoring.md explains them.
  */
 #ifndef MGREPL_WAITS_H
 #define MGREPL_WAITS_H

@@ -2,7 +2,7 @@
 #
 # An entry has:
 #
-#   manual      words of docs/appendix/differences.md that list the difference
+#   manual      words of docs/reference/compatibility.md that list the difference
 #   reason      why the cluster differs
 #   dimensions  if present, only pairs with one of these dimensions can have the difference
 #   case        a pair that must have the difference, so that the entry fails when it is obsolete

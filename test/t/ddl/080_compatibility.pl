@@ -15,7 +15,7 @@ MgLogs::expect(
 	qr/tables were not subscribed|is not connected/);
 
 my $root = "$FindBin::Bin/../../..";
-my $page = PostgreSQL::Test::Utils::slurp_file("$root/docs/appendix/sql-compatibility.md");
+my $page = PostgreSQL::Test::Utils::slurp_file("$root/docs/reference/compatibility.md");
 my $input = PostgreSQL::Test::Utils::slurp_file("$root/test/sql-compatibility.txt");
 
 sub parse_case

@@ -1,5 +1,5 @@
 # Runs the commands of the manual on separate networks: "mgreplctl init" from docs/start/install.md,
-# then "Add a running server" from docs/appendix/running-server.md.  Only invited nodes can join.
+# then "Add a running server" from docs/admin/cluster.md.  Only invited nodes can join.
 
 use strict;
 use warnings;
@@ -33,7 +33,7 @@ sub blocks
 
 chomp(my ($init) = blocks('start/install.md', 'Create a cluster'));
 $init =~ s/^sudo //;	# this test runs as the server's user; make test-systemd uses sudo
-my @steps = blocks('appendix/running-server.md', 'Add a running server');
+my @steps = blocks('admin/cluster.md', 'Add a running server');
 is(@steps, 4, 'running-server.md has its steps');
 my ($conf, $hba, $invite, $come) = @steps;
 

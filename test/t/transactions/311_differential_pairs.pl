@@ -64,7 +64,7 @@ sub difference
 	  grep { applies($_->{dimensions}, @{ $pair->{dimensions} }) } @accepted;
 }
 
-my $manual = slurp_file("$FindBin::RealBin/../../../docs/appendix/differences.md");
+my $manual = slurp_file("$FindBin::RealBin/../../../docs/reference/compatibility.md");
 for my $entry (@accepted)
 {
 	my $pair = MgPairs::pair(%{ $entry->{case} }, dimensions => $entry->{dimensions} // []);

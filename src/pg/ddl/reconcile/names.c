@@ -2,7 +2,7 @@
  * pg/ddl/reconcile/names.c - what PostgreSQL makes up a name for has the same one on all nodes.
  *
  * A constraint, index, sequence or statistics object without a name gets the first that is
- * free.  A node may have an index of its own under that name (docs/appendix/local-changes.md), or the
+ * free.  A node may have an index of its own under that name (docs/develop/schema-changes.md), or the
  * origin may: then DROP CONSTRAINT would find nothing there, or DROP INDEX the wrong one.  So
  * where the names of the origin, which come behind each statement, are not found, the objects
  * get them.

@@ -1,5 +1,5 @@
 /*
- * pg/ddl/reconcile/own_index.c - indexes that one node has and others do not (docs/appendix/local-changes.md),
+ * pg/ddl/reconcile/own_index.c - indexes that one node has and others do not (docs/develop/schema-changes.md),
  * when another node's statement meets them.
  *
  * The origin has run the statement.  So what is in its way here is an index of this node:
