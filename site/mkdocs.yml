@@ -1,4 +1,5 @@
-# Used by site/render, which fills docs_dir.  hooks.py supplies the navigation.
+# Used by site/render, which fills docs_dir.  hooks.py supplies the navigation, and
+# adapts site_name and site_dir to each manual.
 site_name: mgrepl
 site_description: Synchronous multi-master replication for PostgreSQL
 docs_dir: ../build/site-pages
