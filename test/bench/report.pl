@@ -55,14 +55,13 @@ my %aim = (
 	'tpcc all-nodes 9'                         => 0.8,
 	'oltp_update_index-uniform one-follower 8' => 0.9);
 
-# The names of loads and systems in the README.
+# The names of loads in the README.
 my %plain_name = (
-	oltp_update_index => 'Single-row updates',
-	oltp_write_only   => 'Write transactions',
-	oltp_read_write   => 'Read-write transactions',
+	oltp_update_index => 'single-row updates',
+	oltp_write_only   => 'write transactions',
+	oltp_read_write   => 'read-write transactions',
 	tpcc              => 'TPC-C mix',
-	'tpcc-random'     => 'TPC-C mix with random routing',
-	standbys          => 'Synchronous standbys');
+	'tpcc-random'     => 'TPC-C mix with random routing');
 my @results;
 
 sub label_of
@@ -309,48 +308,106 @@ sub replace_table
 	return write_file($path, $text);
 }
 
-# Reads one column of the manual's table that $row makes.  Returns the figure of mgrepl for each load,
-# with that of the load's first system, which is the reference.
-sub published
+# Reads the manual's table that $row makes.  Returns a hash for each row, with its cells by column.
+# "first" is the first cell, also where the table does not repeat it.
+sub published_rows
 {
-	my ($row, $column) = @_;
+	my ($row) = @_;
 	my ($path, $header) = map { @$_ } grep { $_->[2] == $row } @tables;
 	my ($body) = read_file($path) =~ /^\| \Q$header\E \|\n.*\n((?:\|.*\n)+)/m
 	  or die "$path has no table \"$header\"\n";
-	my (%load, @found);
+	my ($first, @rows);
 
 	for my $line (split /\n/, $body)
 	{
 		my (undef, @cells) = split / *\| */, $line;
 		my %cell;
 		@cell{ split / \| /, $header } = @cells;
-		my $figure = $cell{$column} =~ s/,| .*//gr;
-
-		%load = (load => $cells[0], reference => $cell{system}, base => $figure) if $cells[0] ne '';
-		push @found, { %load, figure => $figure, ratio => $figure / $load{base} } if $cell{system} eq 'mgrepl';
+		$first = $cells[0] if $cells[0] ne '';
+		push @rows, { %cell, first => $first };
 	}
-	return @found ? @found : die "$path has no row for mgrepl in \"$header\"\n";
+	return @rows;
 }
 
-sub readme_row
+# The number at the start of a cell.
+sub figure_in
 {
-	my ($r, $result, $where) = @_;
-	my $load = $r->{load} =~ s{^(`([\w-]+?)(?:-uniform)?`)}{$plain_name{$2} // $1}er =~ s/ on all nodes//r;
-	return [ join(', ', $load, $where // ()), $plain_name{ $r->{reference} } // $r->{reference}, $result ];
+	my ($cell) = @_;
+	return $cell =~ s/,| .*//gr;
 }
 
-# The README shows the manual's first load, and the worst row of each of three tables.
+# Reads one column of a table with a row for each system.  Returns the figure of mgrepl for each load,
+# with that of the load's first system, which is the reference.
+sub published
+{
+	my ($row, $column) = @_;
+	my (%load, @found);
+
+	for my $r (published_rows($row))
+	{
+		my $figure = figure_in($r->{$column});
+
+		%load = (load => $r->{first}, reference => $r->{system}, base => $figure) if $r->{first} ne ($load{load} // '');
+		push @found, { %load, figure => $figure, ratio => $figure / $load{base} } if $r->{system} eq 'mgrepl';
+	}
+	return @found ? @found : die "the manual has no \"$column\" of mgrepl\n";
+}
+
+# Reads mgrepl's throughput relative to one system, for the loads that match.  The lowest is first.
+sub published_throughput
+{
+	my ($row, $reference, $loads) = @_;
+	my @found = sort { $a->{figure} <=> $b->{figure} }
+	  map { +{ load => $_->{first}, reference => $reference, figure => figure_in($_->{throughput}) } }
+	  grep { $_->{'relative to'} eq $reference && $_->{first} =~ $loads } published_rows($row);
+
+	return @found ? @found : die "the manual has no throughput relative to $reference for $loads\n";
+}
+
+sub readme_zones_row
+{
+	my ($case, $place, $reference) = @_;
+	my @loads = published_throughput(\&zones_ratio_row, $reference, qr/, \Q$label{$place}\E$/);
+	return [ $case, ucfirst $reference, "$loads[0]{figure} to $loads[-1]{figure} times the throughput" ];
+}
+
+sub readme_worst_row
+{
+	my ($case, $r, $result) = @_;
+	my ($name) = $r->{load} =~ /^`([\w-]+?)(?:-uniform)?`/;
+	return [ $case, ucfirst $r->{reference}, "$result (" . ($plain_name{$name} // $r->{load}) . ')' ];
+}
+
+sub readme_loopback_row
+{
+	my ($reference) = @_;
+	my ($worst) = published_throughput(\&summary_row, $reference, qr/./);
+	return readme_worst_row('Worst case when the CPU is the limit', $worst, "$worst->{figure} times the throughput");
+}
+
+sub readme_failover_row
+{
+	my ($case, $figure) = @_;
+	my ($r) = grep { $_->{first} eq $label{$figure} } published_rows(\&fault_row)
+	  or die "$page has no row \"$label{$figure}\"\n";
+	return [ $case, '–', "Commits pause for $r->{'longest time without a commit (s)'} s" ];
+}
+
+# The README shows the range on three zones, the worst rows of three tables, and the failover.
 sub update_readme
 {
-	my $header  = 'Load | Compared with | mgrepl';
-	my @small   = published(\&throughput_row, 'ratio');
-	my $slowest = reduce { $a->{ratio} <= $b->{ratio} ? $a : $b } @small;
+	my $header  = 'Case | Compared with | mgrepl';
+	my @systems = qw(standbys Galera);
 	my $distant = reduce { $a->{ratio} >= $b->{ratio} ? $a : $b } published(\&distance_row, '50 ms');
 	my $large   = reduce { $a->{ratio} >= $b->{ratio} ? $a : $b } published(\&large_row, 'ratio');
 	my @rows    = (
-		(map { readme_row($_, "$_->{figure} times the throughput") } $small[0], $slowest),
-		readme_row($distant, "$distant->{figure} ms instead of $distant->{base} ms", 'sites 50 ms apart'),
-		readme_row($large, "$large->{figure} times as long"));
+		(map { readme_zones_row('Three zones, clients beside the leader', 'one-node', $_) } @systems),
+		(map { readme_zones_row('Three zones, clients in all of them', 'spread', $_) } @systems),
+		(map { readme_loopback_row($_) } @systems),
+		readme_worst_row('Worst case for sites 50 ms apart', $distant, "$distant->{figure} ms instead of $distant->{base} ms"),
+		readme_worst_row('Worst case for large transactions', $large, "$large->{figure} times as long"),
+		readme_failover_row('The leader is killed', 'longest_gap_kill9_leader'),
+		readme_failover_row('The leader stops responding', 'longest_gap_sigstop3_leader'));
 
 	return replace_table('README.md', $header, markdown($header, @rows));
 }
