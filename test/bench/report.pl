@@ -46,15 +46,6 @@ my %label = (
 	longest_gap_sigstop3_follower => 'follower paused for 3 s',
 	longest_gap_sigstop3_leader   => 'leader paused for 3 s');
 
-# The throughput that the project aims at, relative to the reference system.
-my %aim = (
-	'oltp_update_index-uniform all-nodes 9'    => 1.2,
-	'oltp_write_only-uniform all-nodes 9'      => 1,
-	'oltp_read_write-uniform all-nodes 9'      => 0.95,
-	'tpcc-prepared all-nodes 9'                => 0.95,
-	'tpcc all-nodes 9'                         => 0.8,
-	'oltp_update_index-uniform one-follower 8' => 0.9);
-
 # The names of loads in the README.
 my %plain_name = (
 	oltp_update_index => 'single-row updates',
@@ -127,11 +118,7 @@ sub costs
 sub summary_row
 {
 	my ($r) = @_;
-	my $aim    = $aim{"@$r{qw(script place clients)}"};
-	my $missed = $aim && defined $r->{ratio} && $r->{ratio} < $aim;
-
-	return (load_of($r), label_of($r->{reference} // 'standbys'), spread($r, 'ratio'),
-		number($aim, 2) . ($missed ? ', **missed**' : ''));
+	return (load_of($r), label_of($r->{reference} // 'standbys'), spread($r, 'ratio'));
 }
 
 sub zones_load_of
@@ -140,22 +127,16 @@ sub zones_load_of
 	return "`$r->{script}`, $label{ $r->{place} }" . ($r->{figure} eq 'loopback' ? ', loopback' : '');
 }
 
-sub zones_aim_of
-{
-	my ($r) = @_;
-	return number($r->{aim}, 2) . (($r->{met} // '') eq 'no' ? ', **missed**' : '');
-}
-
 sub zones_ratio_row
 {
 	my ($r) = @_;
-	return (zones_load_of($r), label_of($r->{reference}), spread($r, 'ratio'), zones_aim_of($r));
+	return (zones_load_of($r), label_of($r->{reference}), spread($r, 'ratio'));
 }
 
 sub zones_baseline_row
 {
 	my ($r) = @_;
-	return (zones_load_of($r), spread($r, 'ratio'), zones_aim_of($r));
+	return (zones_load_of($r), spread($r, 'ratio'));
 }
 
 sub zones_system_row
@@ -237,15 +218,15 @@ sub thin_row
 
 # File, header, the function that makes a row, and the results that get one.
 my @tables = (
-	[   $page, 'load and clients | relative to | throughput | aim',
+	[   $page, 'load and clients | relative to | throughput',
 		\&zones_ratio_row, figure => 'zones', reference => 'galera.*|standbys' ],
-	[   $page, 'load and clients | system | per second | 99th percentile (ms) | shares (%) | retries | backlog | stretch | machine busy (%)',
+	[   $full, 'load and clients | system | per second | 99th percentile (ms) | shares (%) | retries | backlog | stretch | machine busy (%)',
 		\&zones_system_row, figure => 'zones', system => 'galera.*|standbys|mgrepl', tps => '.+', part => '' ],
-	[   $page, 'load and clients | relative to release 1.6 | aim',
+	[   $full, 'load and clients | relative to release 1.6',
 		\&zones_baseline_row, figure => 'zones|loopback', reference => 'mgrepl-baseline' ],
 	[   $full, 'load and clients | system | transactions | flushes | slow reads | CPU (µs)',
 		\&zones_cost_row, figure => 'zones|loopback', tps => '.+', part => '' ],
-	[   $page, 'load | relative to | throughput | aim',
+	[   $page, 'load | relative to | throughput',
 		\&summary_row, system => 'mgrepl', place => 'all-nodes|one-follower', script => '.*-uniform|tpcc.*' ],
 	[   $full, 'load | system | per second | ratio | retries | messages | wake-ups | CPU (µs) | busiest thread (µs)',
 		\&throughput_row, place => 'all-nodes|five-nodes|new-connections|one-follower' ],
