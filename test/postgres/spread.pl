@@ -143,15 +143,15 @@ sub clean_up
 
 sub listed
 {
-	my %list = (excluded => {}, differs => {});
+	my %list = (excluded => {}, differs => {}, varies => {});
 
 	for my $line (grep { /\S/ && !/^#/ } split /\n/, slurp_file(dirname(__FILE__) . '/spread-differences'))
 	{
-		my ($kind, $spec, $reason) = $line =~ /^(excluded|differs)\s+(\S+)\s+(\S.*)/
+		my ($kind, $spec, $reason) = $line =~ /^(excluded|differs|varies)\s+(\S+)\s+(\S.*)/
 		  or die "spread-differences: invalid line \"$line\"\n";
 		$list{$kind}{$spec} = $reason;
 	}
-	return @list{qw(excluded differs)};
+	return @list{qw(excluded differs varies)};
 }
 
 sub is_expected
@@ -202,7 +202,7 @@ sub describe_difference
 	return ("$differing of $#$plain permutations", join '', splice @lines, 0, 24);
 }
 
-my ($excluded, $differs) = listed();
+my ($excluded, $differs, $varies) = listed();
 my @scheduled = map { /^test:(.*)/ ? split ' ', $1 : () } split /\n/, slurp_file("$source/isolation_schedule");
 my @specs     = @only ? @only : grep { !$excluded->{$_} } @scheduled;
 -e "$source/specs/$_.spec" or BAIL_OUT("there is no spec \"$_\"") for @specs;
@@ -217,7 +217,7 @@ for my $spec (@specs)
 	my $start  = time;
 	my $result = run_spec($spec, 'cluster', $query, map { $cluster->node($_) } @order);
 	my $name   = sprintf 'spread/%s (%.0f s)', $spec, time - $start;
-	my $reason = $differs->{$spec} // $excluded->{$spec};
+	my $reason = $differs->{$spec} // $varies->{$spec} // $excluded->{$spec};
 
 	$result = with_snapshot_bug($result) if $spec eq 'fk-snapshot' && $result ne $plain{$spec};
 
@@ -243,14 +243,14 @@ my @counted = grep { !$excluded->{$_} } @specs;
 my $same    = grep { !$different{$_} } @counted;
 my $percent = @counted ? 100 * $same / @counted : 0;
 
-diag(sprintf '%-34s %-24s %s', $_, $different{$_}, $differs->{$_} // $excluded->{$_} // 'NOT LISTED') for sort keys %different;
+diag(sprintf '%-34s %-24s %s', $_, $different{$_}, $differs->{$_} // $varies->{$_} // $excluded->{$_} // 'NOT LISTED') for sort keys %different;
 diag(sprintf 'spread: %d of %d specs (%.1f %%) are identical to one server; %d are excluded',
 	$same, scalar @counted, $percent, (@only ? @specs : @scheduled) - @counted);
 if (!@only)
 {
 	my %scheduled = map { ($_ => 1) } @scheduled;
 	cmp_ok($percent, '>=', $target_percent, "at least $target_percent % of the specs are as on one server");
-	is(join(' ', grep { !$scheduled{$_} } sort keys %$excluded, keys %$differs),
+	is(join(' ', grep { !$scheduled{$_} } sort keys %$excluded, keys %$differs, keys %$varies),
 		'', 'every line of test/postgres/spread-differences names a spec');
 }
 
