@@ -1,9 +1,9 @@
 /*
  * cli/restore/wal_scan.c - see wal_scan.h.
  *
- * The layout of pages and records is that of xlog_internal.h and xlogrecord.h, which differs in only
- * one flag between the supported versions.  pg_waldump was rejected, because it omits the time of a
- * mark, and must have the major version of the archive.
+ * The layout of pages and records is that of xlog_internal.h and xlogrecord.h, which differs in
+ * only one flag between the supported versions.  pg_waldump was rejected, because it omits the time
+ * of a mark, and must have the major version of the archive.
  */
 #include "cli/restore/wal_scan.h"
 

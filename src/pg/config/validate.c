@@ -246,7 +246,7 @@ check_slots(const Trial *trial)
 	LWLockRelease(ReplicationSlotControlLock);
 	level = level != NULL ? level : "replica";
 	if (is_changed(trial, "wal_level") &&
-		(has_logical && MG_DECODING_WAL_LEVEL == WAL_LEVEL_LOGICAL ?
+		(has_logical && MG_DECODING_WAL_LEVEL > WAL_LEVEL_REPLICA ?
 		 pg_strcasecmp(level, "logical") != 0 :
 		 n_slots > 0 && pg_strcasecmp(level, "minimal") == 0))
 		return "a replication slot needs a higher level";

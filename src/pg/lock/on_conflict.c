@@ -106,13 +106,15 @@ static void
 watch_node(PlanState *node)
 {
 	const ModifyTable *plan;
+	LockClauseStrength strength;
 	bool		locks_selected;
 	Upsert	   *upsert;
 
 	if (node == NULL || !IsA(node, ModifyTableState))
 		return;
 	plan = (const ModifyTable *) node->plan;
-	locks_selected = MgDoSelectStrength(plan) != LCS_NONE;
+	strength = MgDoSelectStrength(plan);
+	locks_selected = strength != LCS_NONE;
 	if (plan->onConflictAction == ONCONFLICT_NONE || !(mgrepl_is_transparent() || locks_selected))
 		return;
 	upsert = MemoryContextAllocZero(node->state->es_query_cxt, sizeof(Upsert));
