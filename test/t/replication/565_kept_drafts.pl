@@ -19,7 +19,8 @@ END $$;
 CREATE EXTENSION pg_trgm;
 CREATE TABLE small (id int PRIMARY KEY, n int DEFAULT 0);
 CREATE TABLE docs (id int PRIMARY KEY, body text);
-CREATE INDEX ON docs USING gist (body gist_trgm_ops);
+-- With one index, a fast machine loads the table in less than mgrepl.preapply_min_duration.
+SELECT 'CREATE INDEX ON docs USING gist (body gist_trgm_ops)' FROM generate_series(1, 10) \gexec
 CREATE TABLE keyless (id int, pad char(800) DEFAULT '') WITH (fillfactor = 10);
 INSERT INTO keyless SELECT generate_series(1, 3000);
 CREATE TABLE marked_up (body xml);
