@@ -243,8 +243,10 @@ sub result_of
 {
 	my ($suite, $test, $side) = @_;
 	my $file = "$work/$side/$suite/results/$test.out";
+	my $text = -e $file ? slurp_file($file) : "no result on $side\n";
 
-	return (-e $file ? slurp_file($file) : "no result on $side\n") =~ s/\Q$work\E\/$side\//WORK\//gr;
+	# A repeated suite runs on a new cluster, whose nodes have other names.
+	return $text =~ s/\Q$work\E\/$side\//WORK\//gr =~ s/node "c\K\d+(?=n\d")/1/gr;
 }
 
 # An expected file that ends with \quit is for a server that skips the test, so it does not count.
