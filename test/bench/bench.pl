@@ -12,7 +12,7 @@
 # A cluster has the configuration of "mgreplctl init": transparent mode, all databases, node keys,
 # a quorum of voters and data checksums.
 #
-# Scripts: one-row-update (of a random account), simple-update and tpcb-like
+# Scripts: one-row-update (of a random account), select-only, simple-update and tpcb-like
 # (pgbench's own).  fsync is on; commits are durable on the node (plain), on
 # two nodes (standbys), on a majority (mgrepl).
 #
@@ -52,7 +52,7 @@ my $counted = $ENV{BENCH_COUNT_SECONDS} // 3;
 my $perf    = $counted > 0 && $> == 0 && system('perf stat -e raw_syscalls:sys_enter true >/dev/null 2>&1') == 0;
 my @user    = $> == 0 ? (getpwnam $ENV{BENCH_USER})[ 2, 3 ] : ();
 my $filter  = qr/$ENV{BENCH_FILTER}/;
-my @scripts = ('one-row-update', 'simple-update', 'tpcb-like');
+my @scripts = ('one-row-update', 'select-only', 'simple-update', 'tpcb-like');
 my $hz      = 100;               # USER_HZ: a constant of Linux's user interface
 my $next_port = $ENV{BENCH_PORT} || 16480;
 my $turn    = 0.25;              # seconds
