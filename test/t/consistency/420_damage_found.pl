@@ -147,31 +147,40 @@ create_tables($c, @tables);
 create_tables($c->main, 'in_main');
 my %files = map { $_ => MgDamage::file_of($c, 2, sprintf $kinds{$_}[0], $_) } @tables;
 my $in_main = MgDamage::file_of($c->main, 2, q{'in_main'});
+
+sub restart_with_read_errors
 {
+	my ($change) = @_;
 	local $ENV{BAD_INODE} = (stat $files{heap_eio})[1];
 	local $ENV{LD_PRELOAD} = join ' ', $ENV{LD_PRELOAD} // (), "$dir/eio.so";
-	MgDamage::while_stopped($c, 2, sub {
-		$kinds{$_}[1]->($files{$_}) for @tables;
-		truncate $in_main, $MgDamage::page_bytes;
-	});
+	return MgDamage::while_stopped($c, 2, $change);
 }
-is($c->status(2, 'damage'), '', 'a cleared finding does not return at a restart');
-
-like($c->try(2, 'SELECT count(*) FROM heap_missing')->{message}, qr/could not open file/,
-	'a session meets a missing file');
-is($c->status(2, 'damage'), '', 'which alone is no evidence');
-like($c->try(2, 'SELECT max(note) FROM heap_eio')->{message}, qr/could not read block/,
-	'a session meets an I/O error');
-like($c->status(2, 'damage'), qr/could not read block/, 'which is');
 
 # ---- an I/O error that passes, also for an applier ----
+# The other files are still intact, because a node that clears such a finding checks them all.
+restart_with_read_errors(sub { });
+is($c->status(2, 'damage'), '', 'a cleared finding does not return at a restart');
+like($c->try(2, 'SELECT max(note) FROM heap_eio')->{message}, qr/could not read block/,
+	'a session meets an I/O error');
+like($c->status(2, 'damage'), qr/could not read block/, 'which is evidence');
+
 my $reads_work = $c->node(2)->data_dir . '/reads_work';
 $c->sql(1, q{UPDATE heap_eio SET note = 'new' WHERE id = 2});
 $c->wait_log(2, qr/retrying until it succeeds: could not read block/);
 append_to_file($reads_work, '');
 ok(MgDamage::wait_named($c, 2, 'none'), 'the finding clears when the page is readable');
 ok($c->wait_sql(2, 'SELECT note FROM heap_eio WHERE id = 2', 'new'), 'and the node continues');
-unlink $reads_work;
+is(findings(), '', 'with the same rows as the others');
+
+# ---- all kinds at once ----
+restart_with_read_errors(sub {
+	unlink $reads_work;
+	$kinds{$_}[1]->($files{$_}) for @tables;
+	truncate $in_main, $MgDamage::page_bytes;
+});
+like($c->try(2, 'SELECT count(*) FROM heap_missing')->{message}, qr/could not open file/,
+	'a session meets a missing file');
+is($c->status(2, 'damage'), '', 'which alone is no evidence');
 
 like(tool('check'), qr/data files may be damaged on n2\n.*Verification was started/,
 	'check names the node, and starts a pass');
