@@ -13,6 +13,7 @@
 #include "postgres.h"
 
 #include "access/tableam.h"
+#include "utils/snapmgr.h"
 
 #include "pg/capture/unsent_locks.h"
 #include "pg/ddl/reconcile/old_rows.h"
@@ -109,20 +110,43 @@ delete_row(Relation rel, ItemPointer tid, MG_DELETE_PARAMETERS)
 	return result;
 }
 
+/*
+ * Locks the existing row for ON CONFLICT DO SELECT.  PostgreSQL locks only the version that it has
+ * just found, and KEY SHARE succeeds even if an update has replaced that.  Here a wait for the
+ * cluster lies in between.  So the lock follows an open update, and a committed one counts as a
+ * conflict.  The executor then searches again or raises 40001, without reading "failure".
+ */
+static TM_Result
+lock_selected_row(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTableSlot *row,
+				  CommandId command, LockTupleMode mode, LockWaitPolicy policy, uint8 flags,
+				  TM_FailureData *failure)
+{
+	bool		permits_updates = mode == LockTupleKeyShare;
+	TM_Result	result;
+
+	if (permits_updates)
+		flags |= TUPLE_LOCK_FLAG_LOCK_UPDATE_IN_PROGRESS;
+	mgrepl_cluster_locks_reserve_row(rel, *tid, mode);
+	result = mgrepl_row_locks_lock(rel, tid, snapshot, row, command, mode, policy, flags, failure);
+	if (result != TM_Ok)
+		return result;
+	mgrepl_locks_note_row(rel, &row->tts_tid, mode);
+	if (permits_updates && !table_tuple_satisfies_snapshot(rel, row, SnapshotSelf))
+		return TM_Updated;
+	return TM_Ok;
+}
+
 /* Reports the locks that belong in the writeset, but that no LockRows node sees. */
 static TM_Result
 lock_row(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTableSlot *row, CommandId command,
 		 LockTupleMode mode, LockWaitPolicy policy, uint8 flags, TM_FailureData *failure)
 {
-	bool		is_selected = mgrepl_on_conflict_selects(rel, row);
 	TM_Result	result;
 
-	if (is_selected)
-		mgrepl_cluster_locks_reserve_row(rel, *tid, mode);
+	if (mgrepl_on_conflict_selects(rel, row))
+		return lock_selected_row(rel, tid, snapshot, row, command, mode, policy, flags, failure);
 	result = mgrepl_row_locks_lock(rel, tid, snapshot, row, command, mode, policy, flags, failure);
-	if (result == TM_Ok && is_selected)
-		mgrepl_locks_note_row(rel, &row->tts_tid, mode);
-	else if (result == TM_Ok && mgrepl_foreign_key_is_lock(mode))
+	if (result == TM_Ok && mgrepl_foreign_key_is_lock(mode))
 	{
 		mgrepl_locks_note_referenced(rel, &row->tts_tid);
 		mgrepl_takeover_leave();	/* no ExecutorFinish follows a direct check */

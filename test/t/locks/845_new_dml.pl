@@ -41,6 +41,24 @@ ok( start_waiting($watcher, $two,
 must($one, 'COMMIT');
 is(outcome($two->finish), 10, '... and then inserts');
 
+# An upsert that assigns the key locks its row FOR UPDATE, but appliers take the weaker lock.
+my $upsert = 'INSERT INTO parts VALUES (8) ON CONFLICT (id) DO UPDATE SET id = 8, v = parts.v + 1';
+for ([ 'READ COMMITTED', 1, '55P03' ], [ 'REPEATABLE READ', '40001' ])
+{
+	my ($level, $result, $removal) = @$_;
+
+	must($one, "BEGIN; $upsert");
+	must($two, "BEGIN ISOLATION LEVEL $level");
+	ok(start_waiting($watcher, $two, do_select('parts', 8, 'FOR KEY SHARE')),
+		"$level: FOR KEY SHARE waits for an upsert that keeps the value");
+	must($one, 'COMMIT');
+	is(outcome($two->finish), $result, '... and does not return the replaced version');
+	is(outcome($c->try(2, 'SELECT v FROM parts WHERE id = 8 FOR UPDATE NOWAIT')),
+		$removal, '... and locks the new one on its own node')
+	  if $removal;
+	must($two, 'ROLLBACK');
+}
+
 for my $table (qw(t parts))
 {
 	must($one, 'BEGIN ISOLATION LEVEL SERIALIZABLE; ' . do_select($table, 1, ''));
