@@ -47,6 +47,16 @@ sub _waits_then_continues
 	  && (_same($got, $expected) || any { _same($got, $one_server->($_)) } 'holder second', 'patient');
 }
 
+# Returns true if NOWAIT or SKIP LOCKED behaves as if the holder had started with one of these locks.
+sub _finds_locked
+{
+	my ($pair, $got, $one_server, @locks) = @_;
+
+	return "@{ $pair->{meeting} }" =~ /NOWAIT|SKIP LOCKED/ && any {
+		_same($got, $one_server->("first SELECT FROM $_"), qw(held waits meeting later end rows))
+	} @locks;
+}
+
 # Returns true if the committed transactions have the results of a serial execution.  NOWAIT and
 # SKIP LOCKED also reveal the locks of a holder that fails.
 sub _is_serializable
@@ -128,6 +138,36 @@ sub _shares_beside_updated_row
 }
 
 my $serializable = 'BEGIN ISOLATION LEVEL SERIALIZABLE';
+
+# Returns true if the first statements can add a unique value that the others free.
+sub _adds_freed_value
+{
+	my ($adder, $other) = map { "@{ $_ // [] }" } @_;
+
+	return $adder =~ /INSERT|COPY| SET (?:id|u) / && $other =~ /DELETE| SET (?:id|u) /
+	  && share_values($other, $adder);
+}
+
+# Returns true if only the second session's COMMIT fails, after a wait for the holder's value.
+sub _second_reuses_value
+{
+	my ($pair, $got, $expected, $one_server) = @_;
+
+	return $pair->{meeting}[0] eq $serializable && _adds_freed_value(@$pair{qw(meeting held)})
+	  && $got->{waits} && $got->{waits} == $expected->{waits} && $got->{end} eq 'COMMIT'
+	  && $got->{meeting} eq $expected->{meeting} =~ s/; COMMIT$/; ERROR 40001/r
+	  && _same($got, $one_server->('holder'), qw(held later end rows));
+}
+
+# Returns true if only the holder's COMMIT fails, after it has added the second session's value.
+sub _holder_reuses_value
+{
+	my ($pair, $got, undef, $one_server) = @_;
+
+	return $pair->{begin} eq $serializable && _adds_freed_value(@$pair{qw(later meeting)})
+	  && !$got->{waits} && $got->{meeting} =~ /; COMMIT$/ && $got->{end} eq 'ERROR 40001'
+	  && _same($got, $one_server->('ROLLBACK'), qw(held waits meeting later rows));
+}
 
 our @entries = (
 	{
@@ -223,11 +263,14 @@ our @entries = (
 			held    => ['SELECT * FROM t WHERE id = $1 + 1 FOR KEY SHARE'],
 			meeting => in_block('DELETE FROM t WHERE id = $1 + 2') },
 		explains => sub {
-			my ($pair, $got, @others) = @_;
-			my @texts = map { join ';', @{ $pair->{$_} } } qw(held meeting);
+			my ($pair, $got, $expected, $one_server) = @_;
+			my ($held, $meeting) = map { join ';', @{ $pair->{$_} } } qw(held meeting);
+			my @locks = (
+				_shares_beside_updated_row($pair->{shape}, $held, $meeting) ? 't FOR KEY SHARE' : (),
+				_shares_beside_updated_row($pair->{shape}, $meeting, $held) ? 't FOR UPDATE'    : ());
 
-			return _waits_then_continues($got, @others)
-			  && any { _shares_beside_updated_row($pair->{shape}, @$_) } \@texts, [ reverse @texts ];
+			return @locks && (_waits_then_continues($got, $expected, $one_server)
+				|| _finds_locked($pair, $got, $one_server, @locks));
 		},
 	},
 	{
@@ -354,16 +397,7 @@ our @entries = (
 			shape   => shape('primary'),
 			held    => ['DELETE FROM t WHERE id = $1 + 1'],
 			meeting => [ $serializable, 'INSERT INTO t (id) VALUES ($1 + 1)', 'COMMIT' ] },
-		explains => sub {
-			my ($pair, $got, $expected, $one_server) = @_;
-			my ($held, $meeting) = map { "@{ $pair->{$_} }" } qw(held meeting);
-
-			return $pair->{meeting}[0] eq $serializable && $meeting =~ /INSERT|COPY| SET (?:id|u) /
-			  && $held =~ /DELETE| SET (?:id|u) / && share_values($held, $meeting)
-			  && $got->{waits} && $got->{waits} == $expected->{waits} && $got->{end} eq 'COMMIT'
-			  && $got->{meeting} eq $expected->{meeting} =~ s/; COMMIT$/; ERROR 40001/r
-			  && _same($got, $one_server->('holder'), qw(held later end rows));
-		},
+		explains => sub { return _second_reuses_value(@_) || _holder_reuses_value(@_); },
 	},
 	{
 		dimensions => ['limit'],

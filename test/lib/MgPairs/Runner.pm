@@ -298,6 +298,7 @@ sub _run_serially
 #   ROLLBACK        the holder rolls back
 #   held only       the holder omits its later statements
 #   patient         the second session omits NOWAIT and SKIP LOCKED
+#   first SQL       the holder starts with this statement
 #   holder second   these transactions run serially; any order and subset is valid
 sub variants
 {
@@ -307,10 +308,13 @@ sub variants
 
 	return sub {
 		my ($name) = @_;
+		my ($first) = $name =~ /^first (.*)/;
+
 		return $outcomes{$name} //=
 			$name eq 'ROLLBACK'  ? $self->run($pair, 'ROLLBACK')
 		  : $name eq 'held only' ? $self->run({ %$pair, later   => undef },     $end)
 		  : $name eq 'patient'   ? $self->run({ %$pair, meeting => \@patient }, $end)
+		  : $first               ? $self->run({ %$pair, begin   => "$pair->{begin}; $first" }, $end)
 		  :                        $self->_run_serially($pair, $end, split / /, $name);
 	};
 }
