@@ -137,6 +137,29 @@ sub _shares_beside_updated_row
 	return $sharer =~ /FOR KEY SHARE/ && $other =~ /$was_updated(?:DELETE|FOR UPDATE)/;
 }
 
+# Returns true if one text takes KEY SHARE, and the other locks FOR UPDATE because it assigns a key.
+sub _shares_beside_assigned_key
+{
+	my ($shape, $sharer, $other) = @_;
+	my $locks_first = $shape->{name} eq 'triggered' ? qr// : qr/DO UPDATE/;
+
+	return "@$sharer" =~ /FOR KEY SHARE|(?:INTO|UPDATE) child/
+	  && "@$other" =~ /$locks_first SET (?:id|u) /;
+}
+
+# Returns true if the transaction with KEY SHARE behaves as if it had run before the update.
+sub _shares_replaced_version
+{
+	my ($pair, $got, $expected, $one_server) = @_;
+
+	return 0 if $got->{waits} != $expected->{waits};
+	return _shares_beside_assigned_key(@$pair{qw(shape meeting held)})
+	  && _same($got, $one_server->('second holder'))
+	  if $got->{waits};
+	return $pair->{later} && _shares_beside_assigned_key(@$pair{qw(shape later meeting)})
+	  && $expected->{later} eq 'ERROR 40001' && _same($got, $one_server->('holder second'));
+}
+
 my $serializable = 'BEGIN ISOLATION LEVEL SERIALIZABLE';
 
 # Returns true if the first statements can add a unique value that the others free.
@@ -216,6 +239,31 @@ our @entries = (
 			return $pair->{shape}{name} eq 'deferred' && $got->{waits}
 			  && ($got->{end} eq 'ERROR 23505 t_u_key' || $got->{meeting} =~ /; ERROR 40001$/);
 		},
+	},
+	{
+		manual => 'even where PostgreSQL waits in spite of the option',
+		reason => 'One server ignores the option when it follows an update to a locked version.',
+		case   => {
+			shape   => shape('primary'),
+			held    => [ 'UPDATE t SET v = 1 WHERE id = $1 + 1', 'DELETE FROM t WHERE id = $1 + 1' ],
+			meeting => ['SELECT * FROM t WHERE id = $1 + 1 FOR KEY SHARE SKIP LOCKED'] },
+		explains => sub {
+			my ($pair, $got, $expected, $one_server) = @_;
+			my @rows = ('t', (map { "t WHERE id % 10 = $_" } 1, 2), $pair->{shape}{has_child} ? 'child' : ());
+
+			return $expected->{waits} && "@{ $pair->{meeting} }" =~ /FOR KEY SHARE (?:NOWAIT|SKIP)/
+			  && join(';', @{ $pair->{held} }) =~ / SET .*;.*(?:DELETE|FOR UPDATE| SET (?:id|u) )/s
+			  && _finds_locked($pair, $got, $one_server, map { "$_ FOR UPDATE" } @rows);
+		},
+	},
+	{
+		manual => 'assigns a key column its old value',
+		reason => 'Appliers lock by the changed values.  A stronger lock would need stronger keys.',
+		case   => {
+			shape   => shape('primary'),
+			held    => ['INSERT INTO t VALUES ($1 + 1) ON CONFLICT (id) DO UPDATE SET id = t.id, v = 1'],
+			meeting => ['SELECT * FROM t WHERE id = $1 + 1 FOR KEY SHARE'] },
+		explains => \&_shares_replaced_version,
 	},
 	{
 		dimensions => ['do_select'],
