@@ -143,7 +143,7 @@ sub _shares_beside_assigned_key
 	my ($shape, $sharer, $other) = @_;
 	my $locks_first = $shape->{name} eq 'triggered' ? qr// : qr/DO UPDATE/;
 
-	return "@$sharer" =~ /FOR KEY SHARE|(?:INTO|UPDATE) child/
+	return "@$sharer" =~ /(?<!DO SELECT )FOR KEY SHARE|(?:INTO|UPDATE) child/
 	  && "@$other" =~ /$locks_first SET (?:id|u) /;
 }
 
