@@ -165,7 +165,8 @@ my $serializable = 'BEGIN ISOLATION LEVEL SERIALIZABLE';
 # Returns true if the first statements can add a unique value that the others free.
 sub _adds_freed_value
 {
-	my ($adder, $other) = map { "@{ $_ // [] }" } @_;
+	my (@lists) = @_;
+	my ($adder, $other) = map { "@{ $_ // [] }" } @lists;
 
 	return $adder =~ /INSERT|COPY| SET (?:id|u) / && $other =~ /DELETE| SET (?:id|u) /
 	  && share_values($other, $adder);
