@@ -436,6 +436,15 @@ MgReindexIndex(Oid index)
 #define MgRestrictSearchPath()	((void) 0)
 #endif
 
+/* ---- options of memberships: before 16, each allows SET ROLE, and GRANT cannot weaken one ---- */
+#if PG_VERSION_NUM >= 160000
+#define MgMembershipGivesPrivileges(form)	((form)->inherit_option || (form)->set_option)
+#define MgMayWeakenMembership(stmt)			(!(stmt)->is_grant || (stmt)->opt != NIL)
+#else
+#define MgMembershipGivesPrivileges(form)	true
+#define MgMayWeakenMembership(stmt)			(!(stmt)->is_grant)
+#endif
+
 /* ---- who may run CLUSTER ---- */
 #if PG_VERSION_NUM >= 170000
 #define MgMayMaintain(relid, role)	(pg_class_aclcheck((relid), (role), ACL_MAINTAIN) == ACLCHECK_OK)

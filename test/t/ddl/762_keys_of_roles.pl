@@ -96,6 +96,38 @@ waits($_, 'DROP ROLE unused', 'ALTER ROLE unused RENAME TO used')
   'CREATE FUNCTION fresh() RETURNS int SET role = unused RETURN 1',
   q{SET LOCAL mgrepl.mode = optimistic; ALTER TABLE stock ADD a aclitem DEFAULT 'unused=r/team'};
 
+# ---- from PostgreSQL 16 on, a role's creator is a member that has none of its privileges ----
+must($holder, q{CREATE ROLE founder CREATEROLE; GRANT CREATE ON SCHEMA public TO founder;
+	SET ROLE founder; CREATE ROLE clerk; CREATE ROLE office; CREATE ROLE visitor; RESET ROLE});
+my $founder_migrates = 'SET ROLE founder; CREATE TABLE fresh (); DROP TABLE fresh';
+passes("SET LOCAL ROLE founder; $_", $founder_migrates, 'SET ROLE founder; ALTER ROLE visitor LOGIN')
+  for 'GRANT office TO clerk', 'ALTER GROUP office ADD USER clerk', 'ALTER ROLE clerk NOINHERIT',
+  'CREATE ROLE newcomer; GRANT office TO newcomer', 'ALTER ROLE clerk RENAME TO scribe';
+must($holder, 'GRANT office TO clerk');
+passes($_, $founder_migrates)
+  for 'REVOKE office FROM clerk', 'DROP ROLE clerk', 'DROP OWNED BY clerk',
+  'REVOKE ALL ON SCHEMA public FROM clerk';
+if ($c->major >= 16)
+{
+	# The founder administers "ward" only as a member of clerk, office and guardian.
+	must($holder, q{CREATE ROLE guardian; CREATE ROLE ward ADMIN guardian;
+		REVOKE office FROM founder;
+		GRANT guardian TO office WITH INHERIT FALSE, SET FALSE});
+	waits($_, map { "SET ROLE founder; $_" } 'ALTER ROLE ward LOGIN', q{COMMENT ON ROLE ward IS ''},
+		'ALTER ROLE ward RENAME TO pupil', 'ALTER ROLE ward SET work_mem = 64')
+	  for 'REVOKE office FROM clerk', 'ALTER GROUP office DROP USER clerk', 'DROP ROLE clerk';
+
+	# Together, the two grants would close a cycle.  A new name would hide it.
+	must($holder, 'REVOKE office FROM clerk');
+	waits('GRANT office TO clerk', 'GRANT founder TO guardian', 'ALTER ROLE founder RENAME TO elder',
+		'GRANT clerk TO founder WITH INHERIT TRUE');
+	for my $option ('INHERIT TRUE, SET FALSE', 'INHERIT FALSE, SET TRUE')
+	{
+		must($holder, "GRANT clerk TO founder WITH $option");
+		waits('GRANT office TO clerk', $founder_migrates);
+	}
+}
+
 # ---- DROP OWNED and REASSIGN OWNED ----
 passes('SET LOCAL ROLE guest; SELECT lo_create(0); REASSIGN OWNED BY guest TO guest', $write, $migrate);
 passes(

@@ -8,6 +8,11 @@
  *
  * Memberships are followed by the statement that changes them, not by those that rely on them,
  * because an application's role can be a member of thousands of others.
+ *
+ * From PostgreSQL 16 on, a membership without INHERIT and SET gives no privileges.  A role with
+ * CREATEROLE gets one in each role that it creates, so changes of those must not block its
+ * migrations.  PostgreSQL follows such a membership only to refuse a cycle, and to find the ADMIN
+ * option for a statement about a role.  take_indirect_memberships() protects these two uses.
  */
 #include "postgres.h"
 
@@ -86,6 +91,13 @@ members_of(const char *role)
 	return mgrepl_hash_text("members", row_of(role));
 }
 
+/* Statements about roles share this key.  Removing an indirect membership of the role takes it. */
+static uint64
+admin_options_of(const char *role)
+{
+	return mgrepl_hash_text("admin options", row_of(role));
+}
+
 /* Each change of privileges shares this key.  A statement takes it if it cannot list its roles. */
 static uint64
 any_privileges(void)
@@ -161,6 +173,16 @@ share_name(DdlPlan *plan, const char *word)
 	return true;
 }
 
+static bool
+may_need_admin_option(const DdlPlan *plan, Node *stmt)
+{
+	if (IsA(stmt, CommentStmt))
+		return ((CommentStmt *) stmt)->objtype == OBJECT_ROLE;
+	if (IsA(stmt, RenameStmt))
+		return ((RenameStmt *) stmt)->renameType == OBJECT_ROLE;
+	return plan->type->about_roles || plan->script;
+}
+
 void
 mgrepl_ddl_share_roles(DdlPlan *plan, Node *parsetree)
 {
@@ -203,6 +225,8 @@ mgrepl_ddl_share_roles(DdlPlan *plan, Node *parsetree)
 							   MG_KEY_KEY_SHARE);
 		if (creates)
 			mgrepl_ddl_add_key(plan, defaults_of(name), MG_KEY_KEY_SHARE);
+		if (may_need_admin_option(plan, parsetree))
+			mgrepl_ddl_add_key(plan, admin_options_of(name), MG_KEY_KEY_SHARE);
 	}
 	if (!complete)
 		mgrepl_ddl_add_key(plan, any_privileges(), MG_KEY_UPDATE);
@@ -235,8 +259,9 @@ take_group(DdlPlan *plan, const char *role)
 	return take_row(plan, role);
 }
 
+/* Appends the role's direct members.  "only_privileged" skips those without its privileges. */
 static List *
-with_members(List *roles, Oid role)
+with_members(List *roles, Oid role, bool only_privileged)
 {
 	CatCList   *all = SearchSysCacheList1(AUTHMEMROLEMEM, ObjectIdGetDatum(role));
 
@@ -244,13 +269,14 @@ with_members(List *roles, Oid role)
 	{
 		Form_pg_auth_members form = (Form_pg_auth_members) GETSTRUCT(&all->members[i]->tuple);
 
-		roles = list_append_unique_oid(roles, form->member);
+		if (!only_privileged || MgMembershipGivesPrivileges(form))
+			roles = list_append_unique_oid(roles, form->member);
 	}
 	ReleaseSysCacheList(all);
 	return roles;
 }
 
-/* Takes the role and its direct and indirect members. */
+/* Takes the role, and the direct and indirect members that have its privileges. */
 static bool
 take_privileges_in(DdlPlan *plan, const char *role, uint32 database)
 {
@@ -273,7 +299,9 @@ take_privileges_in(DdlPlan *plan, const char *role, uint32 database)
 		/* A statement that adds a member shares only the privileges for all databases. */
 		if (database != ALL_DATABASES)
 			mgrepl_ddl_add_key(plan, members_of(name), MG_KEY_KEY_SHARE);
-		roles = with_members(roles, list_nth_oid(roles, i));
+
+		/* Release 1.6 does not share admin_options_of(), so the keys of all members replace it. */
+		roles = with_members(roles, list_nth_oid(roles, i), mgrepl_upgrade_is_complete());
 	}
 	mgrepl_ddl_add_key(plan, any_privileges(), MG_KEY_KEY_SHARE);
 	return true;
@@ -292,6 +320,50 @@ mgrepl_ddl_take_roles(DdlPlan *plan, const List *roles)
 
 	foreach(cell, roles)
 		if (!take_row(plan, name_of(lfirst(cell))) || !take_privileges(plan, name_of(lfirst(cell))))
+			return false;
+	return true;
+}
+
+/*
+ * Adds the keys of the members that take_privileges() has skipped, when the role's memberships
+ * change.  They keep their names and get no new members, so that no cycle can arise.  If
+ * "may_remove", they can also lose an ADMIN option.
+ */
+static bool
+take_indirect_memberships(DdlPlan *plan, const char *role, bool may_remove)
+{
+	List	   *roles = list_make1_oid(get_role_oid(role, true));
+
+	for (int i = 0; i < list_length(roles); i++)
+	{
+		const char *name = GetUserNameFromId(list_nth_oid(roles, i), true);
+
+		if (name == NULL)
+			continue;
+		if (!count_role(name))
+			return false;
+		roles = with_members(roles, list_nth_oid(roles, i), false);
+		if (mgrepl_ddl_has_key(plan,
+							   mg_key_make(privileges_of(name, ALL_DATABASES), MG_KEY_UPDATE)))
+			continue;
+		mgrepl_ddl_add_key(plan, privileges_of(name, ALL_DATABASES), MG_KEY_KEY_SHARE);
+		mgrepl_ddl_add_key(plan, members_of(name), MG_KEY_KEY_SHARE);
+		if (may_remove)
+			mgrepl_ddl_add_key(plan, admin_options_of(name), MG_KEY_UPDATE);
+	}
+	return true;
+}
+
+/* Takes the roles (RoleSpec) that gain memberships or, if "may_remove", can lose some. */
+static bool
+take_members(DdlPlan *plan, const List *roles, bool may_remove)
+{
+	ListCell   *cell;
+
+	if (!mgrepl_ddl_take_roles(plan, roles))
+		return false;
+	foreach(cell, roles)
+		if (!take_indirect_memberships(plan, name_of(lfirst(cell)), may_remove))
 			return false;
 	return true;
 }
@@ -318,7 +390,7 @@ take_new_role(DdlPlan *plan, const CreateRoleStmt *stmt)
 				taken &= take_group(plan, name_of(lfirst(group)));
 		}
 		else if (option->arg != NULL && IsA(option->arg, List))
-			taken &= mgrepl_ddl_take_roles(plan, (List *) option->arg);
+			taken &= take_members(plan, (List *) option->arg, false);
 	}
 	return taken;
 }
@@ -336,7 +408,8 @@ take_altered_role(DdlPlan *plan, const AlterRoleStmt *stmt)
 
 		if (strcmp(name, "rolemembers") == 0)
 			taken &= take_group(plan, name_of(stmt->role)) &&
-				mgrepl_ddl_take_roles(plan, castNode(List, lfirst_node(DefElem, cell)->arg));
+				take_members(plan, castNode(List, lfirst_node(DefElem, cell)->arg),
+							 stmt->action < 0);
 		else if (strcmp(name, "password") != 0 && strcmp(name, "validUntil") != 0 &&
 				 strcmp(name, "canlogin") != 0 && strcmp(name, "connectionlimit") != 0)
 			taken &= take_privileges(plan, name_of(stmt->role));
@@ -354,11 +427,13 @@ take_memberships(DdlPlan *plan, const GrantRoleStmt *stmt)
 	{
 		const char *group = lfirst_node(AccessPriv, cell)->priv_name;
 
-		if (group == NULL || !take_group(plan, group) ||
-			(stmt->behavior == DROP_CASCADE && !take_privileges(plan, group)))
+		if (group == NULL || !take_group(plan, group))
+			return false;
+		if (stmt->behavior == DROP_CASCADE &&
+			(!take_privileges(plan, group) || !take_indirect_memberships(plan, group, true)))
 			return false;
 	}
-	return mgrepl_ddl_take_roles(plan, stmt->grantee_roles);
+	return take_members(plan, stmt->grantee_roles, MgMayWeakenMembership(stmt));
 }
 
 static bool
@@ -368,7 +443,7 @@ take_dropped_roles(DdlPlan *plan, const DropRoleStmt *stmt)
 
 	foreach(cell, stmt->roles)
 		mgrepl_ddl_add_key(plan, name_key_of(name_of(lfirst(cell))), MG_KEY_UPDATE);
-	return mgrepl_ddl_take_roles(plan, stmt->roles);
+	return take_members(plan, stmt->roles, true);
 }
 
 static bool

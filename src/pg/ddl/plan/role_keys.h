@@ -3,7 +3,7 @@
  *
  * An applier checks a statement's privileges again, so they must not change before it commits.
  * Every statement therefore shares the key of each role that it runs as or names.  A statement
- * that changes a role's privileges takes the keys of that role and of all its members.
+ * that changes a role's privileges takes the keys of that role and of each member that has them.
  *
  * A function that returns false has found no narrow keys.  The statement must then stay wide.
  */
