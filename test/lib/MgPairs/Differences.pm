@@ -339,6 +339,24 @@ our @entries = (
 	},
 	{
 		dimensions => [qw(ddl roles)],
+		manual => 'Two migrations name the same object',
+		reason => 'The statement waits before it looks for the name, not in the index of a catalog.',
+		case   => {
+			shape         => shape('teams'),
+			alters_schema => 1,
+			held          => ['CREATE TABLE fresh_a ()'],
+			meeting       => in_block('DROP TABLE IF EXISTS fresh_a', 'CREATE TYPE fresh_a AS ()') },
+		explains => sub {
+			my ($pair, $got, $expected) = @_;
+			my $meeting = $got->{meeting} =~ s/ERROR (?:42P07|42710|42723)/duplicate/r;
+
+			return $got->{waits} && $got->{waits} == $expected->{waits}
+			  && $meeting eq $expected->{meeting} =~ s/ERROR 23505 pg_\w+_index/duplicate/r
+			  && _same($got, $expected, qw(held later end rows));
+		},
+	},
+	{
+		dimensions => [qw(ddl roles)],
 		manual => 'a change of an object that their table depends on',
 		reason => 'A row must fit the definitions under which other nodes apply it.',
 		case   => {
