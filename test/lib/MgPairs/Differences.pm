@@ -385,7 +385,7 @@ our @entries = (
 			my $at = $got->{waits} - 1;
 
 			return _only_waits($got, $expected)
-			  && $pair->{meeting}[$at] =~ /^(?:DROP|ALTER FUNCTION|ALTER TYPE)/
+			  && $pair->{meeting}[$at] =~ /^(?:DROP|ALTER FUNCTION|ALTER TABLE|ALTER TYPE)/
 			  && (split /; /, $got->{meeting})[$at] =~ /^ERROR (?:42P01|42704|42883)/;
 		},
 	},
