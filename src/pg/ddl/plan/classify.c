@@ -15,6 +15,7 @@
 #include "pg/ddl/plan/databases.h"
 #include "pg/ddl/plan/name_keys.h"
 #include "pg/ddl/plan/objects.h"
+#include "pg/ddl/plan/operator_keys.h"
 #include "pg/ddl/plan/owned_keys.h"
 #include "pg/ddl/plan/plan.h"
 #include "pg/ddl/plan/plan_int.h"
@@ -209,6 +210,7 @@ classify(DdlPlan *plan, Node *parsetree)
 		{
 			mgrepl_ddl_on_schemas_used(plan, plan->text);
 			mgrepl_ddl_share_mentioned(plan, parsetree);
+			mgrepl_ddl_share_operators(plan, parsetree);
 		}
 
 		/* The database's key conflicts with whatever any other one would. */

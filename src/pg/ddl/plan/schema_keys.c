@@ -15,6 +15,7 @@
 #include "pg/catalog/ddl_local.h"
 #include "pg/catalog/ddl_reach.h"
 #include "pg/ddl/plan/name_keys.h"
+#include "pg/ddl/plan/operator_keys.h"
 #include "pg/ddl/plan/plan_int.h"
 #include "pg/ddl/plan/role_keys.h"
 #include "pg/ddl/plan/schema_keys.h"
@@ -48,6 +49,25 @@ take_schema(DdlPlan *plan, const char *name, DdlChange change)
 	return !OidIsValid(schema) || mgrepl_ddl_take_schema_users(plan, schema, change);
 }
 
+/* Takes an operator, cast, or operator class or family.  Rows can name only an operator. */
+static bool
+take_operator_object(DdlPlan *plan, DropStmt *lookup, DdlChange change)
+{
+	ListCell   *cell;
+
+	if (change == CHANGE_CASCADES)
+		return false;
+	if (change == CHANGE_NAME && lookup->removeType == OBJECT_OPERATOR)
+		foreach(cell, mgrepl_ddl_objects_of((Node *) lookup))
+		{
+			const ObjectAddress *object = lfirst(cell);
+
+			mgrepl_ddl_take_written_name(plan, get_namespace_name(mgrepl_ddl_schema_of(object)),
+										 get_opname(object->objectId));
+		}
+	return mgrepl_ddl_take_operators(plan);
+}
+
 /* "name" is in the form that the grammar has for this type of object. */
 static bool
 take_named(DdlPlan *plan, ObjectType type, Node *name, DdlChange change)
@@ -57,6 +77,8 @@ take_named(DdlPlan *plan, ObjectType type, Node *name, DdlChange change)
 
 	if (type == OBJECT_SCHEMA)
 		return take_schema(plan, strVal(name), change);
+	if (mgrepl_ddl_is_operator_kind(type))
+		return take_operator_object(plan, &lookup, change);
 	if (type != OBJECT_FUNCTION && type != OBJECT_PROCEDURE && type != OBJECT_ROUTINE &&
 		type != OBJECT_AGGREGATE && type != OBJECT_TYPE && type != OBJECT_DOMAIN)
 		return false;
@@ -156,8 +178,12 @@ take_defined(DdlPlan *plan, const DefineStmt *stmt)
 		return take_new_name(plan, stmt->defnames);
 
 	/* CREATE COLLATION locks its whole catalog, so an applier would abort any other one. */
-	return stmt->kind != OBJECT_COLLATION && !links_operators(stmt) &&
-		mgrepl_ddl_take_lookups(plan, QualifiedNameGetCreationNamespace(stmt->defnames, &name));
+	if (stmt->kind == OBJECT_COLLATION)
+		return false;
+	if (!links_operators(stmt) &&
+		mgrepl_ddl_take_lookups(plan, QualifiedNameGetCreationNamespace(stmt->defnames, &name)))
+		return true;
+	return stmt->kind == OBJECT_OPERATOR && mgrepl_ddl_take_operators(plan);
 }
 
 static bool
@@ -261,6 +287,12 @@ mgrepl_ddl_take_schema_objects(DdlPlan *plan, Node *stmt)
 			return take_new_range(plan, (CreateRangeStmt *) stmt);
 		case T_DefineStmt:
 			return take_defined(plan, (DefineStmt *) stmt);
+		case T_CreateCastStmt:
+		case T_CreateOpClassStmt:
+		case T_CreateOpFamilyStmt:
+		case T_AlterOpFamilyStmt:
+		case T_AlterOperatorStmt:
+			return mgrepl_ddl_take_operators(plan);
 		case T_AlterTableStmt:
 			return take_altered_composite(plan, (AlterTableStmt *) stmt);
 		case T_AlterObjectSchemaStmt:

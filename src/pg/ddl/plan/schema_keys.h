@@ -2,6 +2,7 @@
  * pg/ddl/plan/schema_keys.h - keys for statements about schemas, functions and types.
  *
  * Such a statement takes the name of its object, and those of the object's users (user_keys.h).
+ * One about an operator, cast or operator class takes their common key (operator_keys.h).
  */
 #ifndef MGREPL_DDL_PLAN_SCHEMA_KEYS_H
 #define MGREPL_DDL_PLAN_SCHEMA_KEYS_H

@@ -38,6 +38,7 @@
 
 #include "pg/catalog/ddl_local.h"
 #include "pg/ddl/plan/name_keys.h"
+#include "pg/ddl/plan/operator_keys.h"
 #include "pg/ddl/plan/plan_int.h"
 #include "pg/ddl/plan/user_keys.h"
 #include "pg/node/upgrade.h"
@@ -242,6 +243,14 @@ is_subordinate(const ObjectAddress *user, Oid schema)
 		(user->classId == CastRelationId && OidIsValid(schema));
 }
 
+/* Rows name an operator together with its argument types, so a change of names stays wide. */
+static bool
+take_operator_user(Users *all, const ObjectAddress *user)
+{
+	return all->change <= CHANGE_MEANING && mgrepl_ddl_is_operator_catalog(user->classId) &&
+		mgrepl_ddl_take_operators(all->plan);
+}
+
 static void
 take_user(Users *all, const ObjectAddress *user, Oid schema)
 {
@@ -252,7 +261,7 @@ take_user(Users *all, const ObjectAddress *user, Oid schema)
 	if (!OidIsValid(relid) && user->classId == ConstraintRelationId)
 		take_domain_of(all, user->objectId);
 	else if (!OidIsValid(relid) && !is_type && user->classId != ProcedureRelationId)
-		all->are_taken &= is_subordinate(user, schema);
+		all->are_taken &= is_subordinate(user, schema) || take_operator_user(all, user);
 	else if (IsToastNamespace(schema) || (OidIsValid(schema) && schema == all->schema))
 		return;
 	else if (OidIsValid(relid))
