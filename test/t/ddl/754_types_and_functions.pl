@@ -1,5 +1,5 @@
 # DDL on a type or function waits for the DDL that can use the object, and for nothing else.
-# A new label of an enum makes no writer wait.
+# A new label of an enum makes no writer wait.  Migrations that define operators take turns.
 
 use strict;
 use warnings;
@@ -121,9 +121,9 @@ my @related = (
 		'an object without a name key' ]);
 
 # Both orders are tried.  The user of the object is also optimistic, and on the same node.
-for (@related)
+sub order_counts
 {
-	my ($change, $use, $what) = @$_;
+	my ($change, $use, $what) = @_;
 	my @outcomes;
 
 	for ([ $change, $far, $use ], [ $change, $near, $use ], [ $use, $far, $change ],
@@ -135,8 +135,9 @@ for (@related)
 		push @outcomes, outcome($session->run("BEGIN; SET LOCAL lock_timeout = 100; $second"));
 		must($_, 'ROLLBACK') for $session, $one;
 	}
-	is("@outcomes", '55P03 55P03 55P03 55P03', "the order counts with $what");
+	return is("@outcomes", '55P03 55P03 55P03 55P03', "the order counts with $what");
 }
+order_counts(@$_) for @related;
 
 # ---- order does not matter ----
 
@@ -168,6 +169,62 @@ for my $sql (@migration)
 	is(outcome($one->run($sql)) . outcome($far->run($sql)), '', "two tenants run $sql");
 }
 is($far->run('COMMIT')->{err} . $one->run('COMMIT')->{err}, '', 'and both commit');
+
+# ---- operators ----
+
+$c->sql(1, q{
+CREATE DOMAIN ints AS int[];
+CREATE FUNCTION same(ints, ints) RETURNS bool IMMUTABLE LANGUAGE sql AS 'SELECT true';
+CREATE OPERATOR === (function = same, leftarg = ints, rightarg = ints);
+CREATE FUNCTION of_operator() RETURNS bool IMMUTABLE LANGUAGE sql AS 'SELECT ''{}'' === ''{}''';
+CREATE TABLE named (o regoperator)});
+
+# The new operator makes the comparison ambiguous.
+my $operator = 'CREATE OPERATOR = (function = same, leftarg = ints, rightarg = ints)';
+my $compare  = 'ARRAY[1] IS DISTINCT FROM ARRAY[2]';
+my $same     = q{CREATE OR REPLACE FUNCTION same(ints, ints) RETURNS bool LANGUAGE sql AS 'SELECT false'};
+
+order_counts(@$_) for (
+	[ $operator, "CREATE DOMAIN d int CHECK ($compare)", 'an operator in a constraint' ],
+	[ $operator, "CREATE FUNCTION f() RETURNS bool RETURN $compare", 'an operator in a body' ],
+	[ $operator, "CREATE FUNCTION f(b bool = $compare) RETURNS int LANGUAGE sql AS 'SELECT 1'",
+		'an operator in a default' ],
+	[ $operator, $same, q{a new operator's function} ],
+	[ $same, column('of_operator()'), q{an existing operator's function} ],
+	[ 'CREATE CAST (state AS int) WITH INOUT AS IMPLICIT', column('1'), 'a cast' ]);
+
+must($far, q{BEGIN; INSERT INTO named VALUES ('===(ints,ints)')});
+$c->sql(1, 'DROP OPERATOR === (ints, ints)');
+$c->settle;
+is(outcome($far->run('COMMIT')), '40001', 'a row cannot name an operator that was dropped meanwhile');
+
+my $declare = q{
+CREATE TYPE NAME AS (n int); CREATE DOMAIN NAME_text text; CREATE TYPE NAME_kind AS ENUM ();
+CREATE FUNCTION NAME_eq(NAME, NAME) RETURNS bool LANGUAGE sql AS 'SELECT $1.n = $2.n';
+CREATE FUNCTION NAME_hash(NAME) RETURNS int LANGUAGE sql AS 'SELECT $1.n'};
+my $define = q{
+CREATE OPERATOR = (function = NAME_eq, leftarg = NAME, rightarg = NAME, commutator = =);
+ALTER OPERATOR = (NAME, NAME) SET (restrict = eqsel); COMMENT ON OPERATOR = (NAME, NAME) IS 'equal';
+CREATE OPERATOR FAMILY NAME USING hash;
+CREATE OPERATOR CLASS NAME DEFAULT FOR TYPE NAME USING hash FAMILY NAME AS OPERATOR 1 =;
+ALTER OPERATOR FAMILY NAME USING hash ADD FUNCTION 1 NAME_hash(NAME);
+CREATE CAST (NAME AS int) WITH FUNCTION NAME_hash;
+CREATE OR REPLACE FUNCTION NAME_eq(NAME, NAME) RETURNS bool LANGUAGE sql AS 'SELECT $2.n = $1.n';
+CREATE OR REPLACE FUNCTION NAME_hash(NAME) RETURNS int LANGUAGE sql AS 'SELECT -$1.n';
+DROP CAST (NAME AS int); CREATE TABLE NAME_table (v NAME); CREATE INDEX ON NAME_table USING hash (v)};
+
+for ([ near => $near ], [ far => $far ])
+{
+	my ($where, $other) = @$_;
+
+	must($one,   "BEGIN; $patience;" . $declare =~ s/NAME/first_$where/gr);
+	must($other, "BEGIN; $patience;" . $declare =~ s/NAME/second_$where/gr);
+	is(outcome($one->run($define =~ s/NAME/first_$where/gr)), '',
+		"$where: operators do not wait for declarations");
+	$other->start($define =~ s/NAME/second_$where/gr);
+	is($one->run('COMMIT')->{err} . $other->finish->{err} . $other->run('COMMIT')->{err}, '',
+		"$where: both migrations commit");
+}
 
 $c->same_content('the nodes are equal');
 done_testing();

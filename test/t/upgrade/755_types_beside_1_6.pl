@@ -55,6 +55,7 @@ for (
 	[ $label,   $write ],
 	[ $replace, 'SET LOCAL search_path = north, public; ALTER TABLE t ADD c int DEFAULT south.price()' ],
 	[ $replace, 'ALTER FUNCTION south.price SET search_path = north' ],
+	[ 'CREATE OPERATOR === (function = int4eq, leftarg = int, rightarg = int)', 'ALTER TABLE t ADD c int' ],
 	[ 'ALTER TYPE pair DROP ATTRIBUTE b', 'CREATE VIEW v AS SELECT (p).b FROM pairs' ])
 {
 	my ($new, $old) = @$_;
