@@ -13,7 +13,7 @@ use strict;
 use warnings;
 
 use File::Basename qw(dirname);
-use File::Path     qw(make_path remove_tree);
+use File::Path     qw(make_path);
 use MgAccepted;
 use MgCluster;
 use MgTypes;
@@ -27,7 +27,6 @@ my @only   = split ' ', $ENV{ONLY};
 my $here   = dirname(__FILE__);
 
 my $file_limit_s = MgCluster::limit_s(600);
-my $repeats_max  = 3;
 
 my %program = (regress => $ENV{PG_REGRESS}, isolation => dirname($ENV{PG_REGRESS}) . '/../isolation/pg_isolation_regress');
 my %schedule = (regress => 'parallel_schedule', isolation => 'isolation_schedule');
@@ -175,12 +174,11 @@ sub run_and_compare_nodes
 
 my $clusters = 0;
 
-# Returns the log of the node that has run the suites.
 sub run_on_cluster
 {
 	my ($mode, @selected) = @_;
 
-	return '' if !@selected;
+	return if !@selected;
 	my $cluster = MgCluster->new(nodes => 3, name => 'c' . ++$clusters . 'n', mode => $mode, @{ $configuration{$mode} });
 	run_suites($cluster->node(1), sub { run_and_compare_nodes($_[0], $cluster) }, @selected);
 
@@ -192,35 +190,6 @@ sub run_on_cluster
 		# In a trial, each of these would have refused its statement.
 		is($cluster->status($i, 'definitions_differ'), 0, "node $i has the result of every statement")
 		  or diag(join "\n", $cluster->definitions_that_differ($i));
-	}
-	return slurp_file($cluster->node(1)->logfile);
-}
-
-# Two transactions of parallel files deadlock if both have run DDL and then need to exclude all other
-# DDL, as CREATE OPERATOR does.  This documented limit can hit many places, so no hunk can describe it.
-# Returns the log's report of such a deadlock.
-sub deadlock_of_ddl
-{
-	my ($log) = @_;
-	my $wait = qr/Process \d+ waits for \w+ on user lock .*\n/;
-	my $ddl  = qr/\tProcess \d+: (?i:create|alter|drop) .*\n(?:\t(?!Process).*\n)*/;
-
-	return $log =~ m{(pg_regress/\S+ DETAIL:  $wait\t$wait$ddl$ddl)} ? $1 : undef;
-}
-
-# Repeats the regression suite on a new cluster after such a deadlock.  Only the last run is judged.
-sub run_without_deadlock
-{
-	my (@selected) = @_;
-	my $log = run_on_cluster('transparent', @selected);
-
-	for (1 .. $repeats_max)
-	{
-		my $deadlock = deadlock_of_ddl($log) // last;
-
-		diag("repeating the regression suite after a deadlock between DDL: $deadlock");
-		remove_tree("$work/cluster/regress");
-		$log = run_on_cluster('transparent', 'regress');
 	}
 	return;
 }
@@ -245,8 +214,7 @@ sub result_of
 	my $file = "$work/$side/$suite/results/$test.out";
 	my $text = -e $file ? slurp_file($file) : "no result on $side\n";
 
-	# A repeated suite runs on a new cluster, whose nodes have other names.
-	return $text =~ s/\Q$work\E\/$side\//WORK\//gr =~ s/node "c\K\d+(?=n\d")/1/gr;
+	return $text =~ s/\Q$work\E\/$side\//WORK\//gr;
 }
 
 # An expected file that ends with \quit is for a server that skips the test, so it does not count.
@@ -330,7 +298,7 @@ sub judge_causes
 
 judge_causes();
 run_on_standalone(@suites);
-run_without_deadlock(grep { $schedule{$_} } @suites);
+run_on_cluster('transparent', grep { $schedule{$_} } @suites);
 run_on_cluster('optimistic', grep { !$schedule{$_} } @suites);
 judge_suite($_) for @suites;
 
