@@ -499,6 +499,28 @@ call_without_former_owners(const DdlCall *call)
 	call_expecting_nothing(&check);
 }
 
+/*
+ * Runs an ALTER TABLE IF EXISTS whose plan found no table, and fails if the table has appeared
+ * since.  The object access hook cannot ensure that, because some subcommands do not call it.
+ * CONCURRENTLY is removed, because it would commit before the check.
+ */
+static void
+call_expecting_no_table(const DdlCall *call, const DdlPlan *plan)
+{
+	Node	   *parsetree = call->pstmt->utilityStmt;
+	DdlCall		one_step = *call;
+
+	if (mgrepl_ddl_is_concurrent(parsetree))
+	{
+		mgrepl_ddl_refuse_concurrency_in_block(parsetree,
+											   call->context == PROCESS_UTILITY_TOPLEVEL);
+		one_step.pstmt = mgrepl_ddl_without_concurrency(call->pstmt);
+	}
+	call_expecting_nothing(&one_step);
+	if (!plan->type->is_noop(parsetree))
+		mgrepl_ddl_raise_changed();
+}
+
 static void
 run_planned(const DdlCall *call, DdlPlan *plan)
 {
@@ -512,6 +534,8 @@ run_planned(const DdlCall *call, DdlPlan *plan)
 		case DDL_LOCAL:
 			if (plan->nothing && IsA(call->pstmt->utilityStmt, ReassignOwnedStmt))
 				call_without_former_owners(call);
+			else if (plan->nothing && IsA(call->pstmt->utilityStmt, AlterTableStmt))
+				call_expecting_no_table(call, plan);
 			else if (plan->nothing)
 				call_expecting_nothing(call);
 			else

@@ -67,6 +67,28 @@ ended($first->finish, 'it is made');
 $c->settle;
 is($c->sql($_, q{SELECT to_regclass('made') IS NULL}), 'f', "node $_ has it") for $c->all;
 
+# ---- the table of ALTER TABLE IF EXISTS appears after the plan ----
+$c->sql(1, q{CREATE FUNCTION pass_gate() RETURNS event_trigger LANGUAGE plpgsql AS
+	'BEGIN PERFORM pg_advisory_xact_lock(690); END';
+	CREATE EVENT TRIGGER gate ON ddl_command_start WHEN TAG IN ('ALTER TABLE') EXECUTE FUNCTION pass_gate()});
+for my $action ('ENABLE ROW LEVEL SECURITY', 'REPLICA IDENTITY FULL', 'DETACH PARTITION slice CONCURRENTLY')
+{
+	$holder->run('SELECT pg_advisory_lock(690)');
+	start_waiting($first, "ALTER TABLE IF EXISTS sudden $action");
+	$c->sql(1, 'CREATE TABLE sudden (id int) PARTITION BY HASH (id);
+		CREATE TABLE slice PARTITION OF sudden FOR VALUES WITH (MODULUS 1, REMAINDER 0)');
+	$holder->run('SELECT pg_advisory_unlock(690)');
+	is($first->finish->{sqlstate}, '40001', "$action fails if its table has just appeared");
+	is( $c->sql(1, q{SELECT relrowsecurity, relreplident, inhdetachpending
+			FROM pg_class JOIN pg_inherits ON inhparent = oid WHERE relname = 'sudden'}),
+		'f|d|f', '... and changes nothing on its node');
+	$c->sql(1, 'DROP TABLE sudden');
+}
+$c->sql(1, 'DROP FUNCTION pass_gate CASCADE');
+my $detach = 'ALTER TABLE IF EXISTS sudden DETACH PARTITION slice CONCURRENTLY';
+ended($c->try(1, $detach), 'without the table, DETACH CONCURRENTLY does nothing');
+is($c->try(1, "BEGIN; $detach")->{sqlstate}, '25001', '... but is refused in a transaction block');
+
 # Sets the mode of these three sessions, and of new ones.
 local $ENV{PGOPTIONS} = '';
 
