@@ -225,6 +225,8 @@ mgrepl_ddl_object_access(ObjectAccessType access, Oid class, Oid object, int sub
 		mgrepl_repack_before_function(object);
 	if (class == ExtensionRelationId && access == OAT_POST_CREATE && mgrepl_ddl_inside.travels)
 		mgrepl_ddl_check_new_extension(object);
+	if (mgrepl_ddl_expects_nothing && (access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP))
+		mgrepl_ddl_raise_changed();
 	if (class == RelationRelationId && (access == OAT_POST_CREATE || access == OAT_POST_ALTER || (access == OAT_DROP && subid == 0)) &&
 		!mgrepl_ddl_inside.definition && !is_internal(access, arg) && mgrepl_ddl_is_replicated_here() &&
 		!(access == OAT_POST_ALTER && mgrepl_repack_is_swapping()))
@@ -233,8 +235,6 @@ mgrepl_ddl_object_access(ObjectAccessType access, Oid class, Oid object, int sub
 		note_made(class, object);
 	if (access == OAT_POST_CREATE && mgrepl_ddl_made != NULL && class == RelationRelationId && subid == 0 && is_internal(access, arg))
 		forget_if_rewritten(object);
-	if (mgrepl_ddl_expects_nothing && (access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP))
-		mgrepl_ddl_raise_changed();
 	if (access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP || access == OAT_TRUNCATE)
 		mgrepl_local_object_access(access, class, object, subid, is_internal(access, arg));
 	if (goes_beyond_plan(access, class, object))

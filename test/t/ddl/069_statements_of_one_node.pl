@@ -71,7 +71,8 @@ is($c->sql($_, q{SELECT to_regclass('made') IS NULL}), 'f', "node $_ has it") fo
 $c->sql(1, q{CREATE FUNCTION pass_gate() RETURNS event_trigger LANGUAGE plpgsql AS
 	'BEGIN PERFORM pg_advisory_xact_lock(690); END';
 	CREATE EVENT TRIGGER gate ON ddl_command_start WHEN TAG IN ('ALTER TABLE') EXECUTE FUNCTION pass_gate()});
-for my $action ('ENABLE ROW LEVEL SECURITY', 'REPLICA IDENTITY FULL', 'DETACH PARTITION slice CONCURRENTLY')
+for my $action ('ENABLE ROW LEVEL SECURITY', 'REPLICA IDENTITY FULL', 'ADD b int',
+	'DETACH PARTITION slice CONCURRENTLY')
 {
 	$holder->run('SELECT pg_advisory_lock(690)');
 	start_waiting($first, "ALTER TABLE IF EXISTS sudden $action");
