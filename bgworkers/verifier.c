@@ -449,7 +449,10 @@ verify_table(const MgVerifyName *name)
 		if (!pass_continues() || is_dropped(name))
 			return;
 
-		/* Releases before 1.7 do not compare privileges, and answer as for a missing table. */
+		/*
+		 * Privileges are not compared between major versions, which answer with different shapes.
+		 * Releases before 1.7 answer as for a missing table.
+		 */
 		if (c.other_columns && mgrepl_verify_is_privileges(name))
 			return;
 		if (piece.after.len == 0)

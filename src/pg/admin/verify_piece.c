@@ -310,7 +310,11 @@ mgrepl_verify_is_privileges(const MgVerifyName *name)
 		strcmp(name->table, MG_VERIFY_PRIVILEGES_TABLE) == 0;
 }
 
-/* A difference proves nothing if a node has roles, objects or owners of its own. */
+/*
+ * Hashes the privileges of a database.  A difference proves nothing if a node has roles, objects or
+ * owners of its own.  Major versions have different privileges and built-in roles, so each has its
+ * own shape, and the verifier does not compare them.
+ */
 static void
 hash_privileges(uint32 database, Snapshot snapshot, MgVerifyHashes *result)
 {
@@ -319,7 +323,7 @@ hash_privileges(uint32 database, Snapshot snapshot, MgVerifyHashes *result)
 
 	result->status = mgrepl_privileges_hash(snapshot, database == 0, deadline, &hash) ?
 		MG_VERIFY_HASHED : MG_VERIFY_SKIPPED;
-	result->hashes[MG_HASH_SHAPE] = 1;
+	result->hashes[MG_HASH_SHAPE] = MG_PG_MAJOR;
 	result->hashes[MG_HASH_PLATFORM] = hash_platform(&(Source) {0}) + hash.objects;
 	result->hashes[MG_HASH_EXACT] = hash.privileges;
 	result->hashes[MG_HASH_LOOSE] = hash.of_extensions;

@@ -159,6 +159,10 @@ for my $node ($later[0], 1)
 	}
 }
 
+$c->main->sql(1, 'SELECT mgrepl.verify()');
+is($c->main->sql(1, q{SELECT count(*) FROM mgrepl.verify_findings WHERE table_name = 'pg_catalog.privileges'}), 0,
+	'verification reports no difference in privileges between the versions');
+
 # ---- statements that the versions understand differently ----
 if ($now >= 19)
 {
