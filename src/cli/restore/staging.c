@@ -65,15 +65,45 @@ disconnect_database(PGconn *first, const char *database)
 }
 
 static bool
+allow_connections(PGconn *conn, const char *database, bool allows)
+{
+	const char *sql = "SELECT format('ALTER DATABASE %I ALLOW_CONNECTIONS %s', $1::text, $2::text)";
+	const char *values[] = {database, allows ? "true" : "false"};
+
+	return cli_execute_rows(conn, cli_query(conn, sql, 2, values));
+}
+
+/*
+ * Opens a database with ALLOW_CONNECTIONS false for the time of the changes.  A failure to open it
+ * only causes a warning, because the server may be completing a DROP DATABASE.
+ */
+static bool
+disconnect_closed_database(PGconn *conn, const char *database)
+{
+	if (allow_connections(conn, database, true))
+		return disconnect_database(conn, database) && allow_connections(conn, database, false);
+	cli_error("warning: the subscriptions and foreign servers of database \"%s\" are unchanged",
+			  database);
+	return !cli_interrupted;
+}
+
+/* A database without a tablespace has no files yet. */
+static bool
 disconnect_databases(PGconn *conn)
 {
-	PGresult   *names = cli_query(conn, "SELECT datname FROM pg_database"
-								  " WHERE datallowconn AND datconnlimit <> -2", 0, NULL);
-	bool		good = names != NULL;
+	PGresult   *rows = cli_query(conn, "SELECT datname, datallowconn FROM pg_database"
+								 " WHERE datconnlimit <> -2 AND (datallowconn OR"
+								 " datname <> 'template0' AND dattablespace <> 0)", 0, NULL);
+	bool		good = rows != NULL;
 
-	for (int i = 0; good && i < PQntuples(names); i++)
-		good = disconnect_database(conn, PQgetvalue(names, i, 0));
-	PQclear(names);
+	for (int i = 0; good && i < PQntuples(rows); i++)
+	{
+		const char *name = PQgetvalue(rows, i, 0);
+
+		good = PQgetvalue(rows, i, 1)[0] == 't' ? disconnect_database(conn, name) :
+			disconnect_closed_database(conn, name);
+	}
+	PQclear(rows);
 	return good;
 }
 
@@ -159,7 +189,7 @@ cli_staging_convert(cli_restore *p, PGconn *conn)
 {
 	cli_server *server = &p->node.server;
 
-	return disconnect_databases(conn) && begin_local_changes(conn) &&
+	return begin_local_changes(conn) && disconnect_databases(conn) &&
 		remove_cluster_settings(conn, &p->recovery) &&
 		remove_cluster_settings(conn, &p->node.settings) && cli_server_stop(server) &&
 		write_identity(p) && cli_server_start(server) && cli_server_wait_ready(server, true) &&

@@ -35,6 +35,11 @@ sql('a', 'CREATE DATABASE other', '\c other', 'CREATE EXTENSION postgres_fdw',
 	'SET log_min_messages = error',
 	"CREATE SUBSCRIPTION feed CONNECTION '$original' PUBLICATION p WITH (connect = false)");
 is(sql('a', '\c other', $rows), 1, 'the foreign table of the original works');
+sql('a', 'CREATE DATABASE "Closed one"', '\c "Closed one"', 'CREATE EXTENSION postgres_fdw',
+	"CREATE SERVER back FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '${\ sockets()}')",
+	'SET log_min_messages = error',
+	"CREATE SUBSCRIPTION hidden CONNECTION '$original' PUBLICATION p WITH (connect = false)");
+sql('a', 'ALTER DATABASE "Closed one" ALLOW_CONNECTIONS false');
 must('join', invite('a', 'b'), options('b'), qw(-- --no-sync));
 sql('a', 'INSERT INTO t VALUES (2)');
 
@@ -53,9 +58,14 @@ MgCluster::wait_for('the copy', sub { (try_sql('staging', $rows))[0] });
 is(sql('staging', $rows) . '|' . sql('b', $rows), '1 2 3|1 2 4', 'both clusters accept writes, also after a restart');
 is(sql('staging', map { "SHOW $_" } qw(archive_mode archive_command restore_command shared_buffers)),
 	"off\n(disabled)\n\n16MB", "the copy has no archive, and the cluster's settings do not override its own");
-is(sql('staging', 'SELECT subenabled, subslotname, subconninfo FROM pg_subscription'),
-	'f||host=/nonexistent password=none',
-	'its subscription has no source');
+is(sql('staging', 'SELECT subname, subenabled, subslotname, subconninfo FROM pg_subscription ORDER BY 1'),
+	"feed|f||host=/nonexistent password=none\nhidden|f||host=/nonexistent password=none",
+	'its subscriptions have no source, also in a database that accepts no connections');
+is(sql('staging', 'SELECT datname FROM pg_database WHERE NOT datallowconn ORDER BY 1'),
+	"Closed one\ntemplate0", '... which is still closed');
+is(sql('staging', 'ALTER DATABASE "Closed one" ALLOW_CONNECTIONS true', '\c "Closed one"',
+		'SELECT srvoptions FROM pg_foreign_server'),
+	'{host=/nonexistent}', '... and whose foreign server has lost its address');
 like((try_sql('staging', '\c other', $rows))[1], qr/could not connect/, 'its foreign table leads nowhere');
 is(sql('staging', q{SELECT string_agg(name, ' ') FROM mgrepl.known_keys()}), 'staging', "it knows no key of the original's");
 isnt(slurp_file(data('staging') . '/mgrepl.pgpass'), slurp_file(data('a') . '/mgrepl.pgpass'),
