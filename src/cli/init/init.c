@@ -307,7 +307,7 @@ run_init(cli_target *target, const char *const *args)
 		!init_plan_each_invited(&p, check_invited, p.node.name) ||
 		!cli_access_check_networks(p.networks))
 		return cli_usage();
-	if (!cli_server_locate(server, p.node.pgdata))
+	if (!cli_server_locate(server, p.node.pgdata) || !init_plan_add_http_settings(&p))
 		return CLI_USAGE;
 	init_plan_note_options(&p);
 	cli_catch_signals();
@@ -338,6 +338,8 @@ const cli_command cli_init_command = {
 			.text = &p.invite},
 		{"network=CIDR,...", 0, "networks of the other nodes (default: samenet)",
 			.text = &p.networks},
+		{"http-port=PORT", 0, "serve health checks and metrics on this port of each node's "
+			"address, without authentication",.number = &p.http_port,.min = 1,.max = 65535},
 		{"cluster-name=NAME", 0, "name of the cluster (default: mgrepl)",
 			.text = &p.cluster_name,.take = cli_setup_check_name},
 		{"keep-checksums-off", 0, "do not enable data checksums in an existing server",

@@ -71,6 +71,19 @@ init_plan_each_invited(const init_plan *p, bool (*visit) (const char *name, void
 	return true;
 }
 
+bool
+init_plan_add_http_settings(init_plan *p)
+{
+	char		port[16];
+	char		host[MG_ADDRESS_BYTES_MAX];
+
+	if (p->http_port == 0)
+		return true;
+	snprintf(port, sizeof(port), "%d", p->http_port);
+	return cli_setup_default(&p->node, "mgrepl.http_port", port) &&
+		cli_setup_default(&p->node, "mgrepl.http_address", cli_setup_host(&p->node, host));
+}
+
 /* A repetition may invite other nodes.  Settings that do not fit are left out. */
 void
 init_plan_note_options(init_plan *p)

@@ -16,6 +16,7 @@ typedef struct init_plan
 	char		database[MG_NAME_BYTES_MAX];	/* the main one; "": not chosen yet */
 	const char *networks;
 	const char *invite;			/* names, separated by commas */
+	int			http_port;		/* 0: not specified */
 	const char *const *more;	/* arguments of initdb, up to a NULL */
 	char		options[CLI_TEXT_MAX];	/* describes the command line, to recognize a repetition */
 	bool		is_dry_run;
@@ -23,7 +24,10 @@ typedef struct init_plan
 	bool		requires_tls;	/* for state transfers */
 } init_plan;
 
-/* Fills in `options`.  Call it before anything is added to the settings. */
+/* Adds the settings that --http-port stands for, except those that --set has specified. */
+extern bool init_plan_add_http_settings(init_plan *p);
+
+/* Fills in `options`.  Call it before anything else is added to the settings. */
 extern void init_plan_note_options(init_plan *p);
 
 /* Adds the settings that do not depend on the server. */

@@ -76,8 +76,8 @@ sub ends
 my ($host_a, $host_b) = map { $net->host($_) } 1, 2;
 my @init = (
 	'mgreplctl', 'init', place('a'), '--node-name=a', "--listen-address=$host_a",
-	'--network=10.99.0.0/16', '--invite=b, c',
-	map { "--set=$_" } 'fsync=off', 'shared_buffers=16MB', "mgrepl.http_address=$host_a",
+	'--network=10.99.0.0/16', '--invite=b, c', '--http-port=5780',
+	map { "--set=$_" } 'fsync=off', 'shared_buffers=16MB',
 	'mgrepl.suspect_timeout=60s', 'mgrepl.inactive_timeout=300s', 'archive_mode=on',
 	'archive_command=cp %p "' . $archive =~ s/%/%%/r . '/%f"',
 	"archive_cleanup_command=touch $dir/cleaned", "recovery_end_command=touch $dir/cleaned",
@@ -85,6 +85,7 @@ my @init = (
 
 ends(run_on('a', @init, '--network=10.99.0.0'), 2, qr/--network: .* prefix length/s,
 	'a network needs a prefix length');
+ends(run_on('a', @init, '--http-port=65536'), 2, qr/--http-port/, 'the HTTP port is checked');
 ends(run_on('a', @init, '--listen-address=0.0.0.0'), 2, qr/also specify --node-address/,
 	'a wildcard is not advertised');
 ends(
@@ -103,6 +104,8 @@ my $r = ends(run_on('a', @init), 0, qr/database "shop" is replicated/, 'init con
 my ($join_b, $join_c) = map { [split] } $r->{out} =~ /^  (mgreplctl join \S+)$/mg;
 ok($join_c, '... and prints a command for each node') or BAIL_OUT('no join commands');
 is(sql('a', 'SHOW data_checksums'), 'on', '... and enables checksums');
+is(sql('a', 'SHOW mgrepl.http_address', 'SHOW mgrepl.http_port'), "$host_a\n5780",
+	"... and the HTTP endpoint, on the node's address");
 is(join(' ', slurp_file("$dir/a/pg_hba.conf") =~ /^(\w+) .*\+mgrepl_transfer/mg),
 	'hostssl hostnossl', '... with no repeated pg_hba.conf line');
 ends(run_on('a', @init, '--database=postgres'), 5, qr/already belongs to a cluster/,
@@ -115,8 +118,8 @@ ends(run_on('b', 'mgreplctl', 'join', $join_b->[2] =~ s/:5432.*//r, place('b')),
 ends(run_on('b', @$join_b, place('b'), "--set=mgrepl.gcache_dir=$dir/b.log"),
 	0, qr/node "b" is SYNCED/, 'the printed command adds a node');
 is( sql('b', 'SELECT count(*) FROM t', map { "SHOW $_" } qw(mgrepl.mode archive_mode
-		listen_addresses mgrepl.listen_address mgrepl.http_address)),
-	"1\ntransparent\noff\nlocalhost,$host_b\n$host_b:5701\n$host_b",
+		listen_addresses mgrepl.listen_address mgrepl.http_address mgrepl.http_port)),
+	"1\ntransparent\noff\nlocalhost,$host_b\n$host_b:5701\n$host_b\n5780",
 	"... with the data and the mode, but not the donor's addresses or archive");
 is(sql('b', q{SELECT current_setting('mgrepl.databases'), replicated FROM mgrepl.databases WHERE name = 'postgres'}),
 	'*|t', '... and all databases are replicated');
