@@ -1,4 +1,4 @@
-# Runs the commands of the manual on separate networks: "mgreplctl init" from docs/start/install.md,
+# Runs the commands of the manual on separate networks: "mgreplctl init" from the README,
 # then "Add a running server" from docs/admin/cluster.md.  Only invited nodes can join.
 
 use strict;
@@ -31,8 +31,8 @@ sub blocks
 	return $section =~ /^```\w*\n(.*?)^```$/msg;
 }
 
-chomp(my ($init) = blocks('start/install.md', 'Create a cluster'));
-$init =~ s/^sudo //;	# this test runs as the server's user; make test-systemd uses sudo
+# This test runs as the server's user; make test-systemd uses sudo.
+my ($init) = (blocks('../README.md', 'Set up a cluster'))[0] =~ /^sudo (mgreplctl init .*?) +#/;
 my @steps = blocks('admin/cluster.md', 'Add a running server');
 is(@steps, 4, 'running-server.md has its steps');
 my ($conf, $hba, $invite, $come) = @steps;
