@@ -42,6 +42,7 @@ my @dimensions = (
 	[ keyless     => subject   => 0.10, \&MgPairs::Keyless::apply ],
 	[ ddl         => subject   => 0.03, \&MgPairs::Ddl::apply ],
 	[ roles       => subject   => 0.01, \&MgPairs::Ddl::apply_with_roles ],
+	[ operators   => subject   => 0.01, \&MgPairs::Ddl::apply_with_operators ],
 	[ lockers     => subject   => 0.05, \&MgPairs::Lockers::apply ],
 	[ references  => subject   => 0.08, \&MgPairs::References::apply, 19 ],
 	[ do_select   => subject   => 0.12, \&MgPairs::DoSelect::apply,   19 ],

@@ -20,6 +20,9 @@ my $objects = q{
 	CREATE FUNCTION price_@() RETURNS int LANGUAGE sql AS 'SELECT 1';
 	CREATE FUNCTION total_@() RETURNS int LANGUAGE sql AS 'SELECT 1';
 	CREATE VIEW report_@ AS SELECT total_@();
+	CREATE TYPE code_@ AS ENUM ('x');
+	CREATE FUNCTION same_@(code_@, code_@) RETURNS bool LANGUAGE sql AS 'SELECT true';
+	CREATE OPERATOR === (function = same_@, leftarg = code_@, rightarg = code_@);
 	CREATE TABLE orders_@ (id int PRIMARY KEY, n amount_@);
 	CREATE TABLE diary_@ (id int, mood mood_@)};
 
@@ -70,6 +73,20 @@ my @on_roles = (
 	'ALTER ROLE team_@ CONNECTION LIMIT #',
 	'CREATE ROLE guest_@ IN ROLE team_@');
 
+# Each of these takes the key of all operators.
+my @on_operators = (
+	'CREATE OPERATOR %<=> (function = same_@, leftarg = code_@, rightarg = code_@, '
+	  . 'commutator = OPERATOR(%<=>))',
+	'ALTER OPERATOR === (code_@, code_@) SET (restrict = eqsel)',
+	'DROP OPERATOR === (code_@, code_@)',
+	'CREATE CAST (code_@ AS text) WITH INOUT AS IMPLICIT',
+	q{CREATE OR REPLACE FUNCTION same_@(code_@, code_@) RETURNS bool LANGUAGE sql AS 'SELECT # > 3'});
+
+my @using_operators = (
+	q{CREATE TABLE %fresh_@ AS SELECT 'x'::code_@ === 'x' AS same},
+	q{CREATE VIEW %fresh_@ AS SELECT 'x'::code_@ <=> 'x' AS same},
+	q{CREATE VIEW %fresh_@ AS SELECT length('x'::code_@)});
+
 my %schemas = (a => 'scratch', b => 'scratch_b');
 
 sub _for_team
@@ -97,6 +114,9 @@ add_shapes(
 											  WHERE enumtypid = t.oid ORDER BY 1)
 			 FROM pg_type t WHERE typnamespace$in_schemas AND typtype IN ('d', 'e')",
 			"SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE connamespace$in_schemas",
+			"SELECT oprname, oprcode, oprrest FROM pg_operator WHERE oprnamespace$in_schemas",
+			"SELECT typname, castcontext FROM pg_cast JOIN pg_type t ON t.oid = castsource
+			 WHERE typnamespace$in_schemas",
 			q{SELECT rolname, rolconnlimit FROM pg_roles WHERE rolname ~ '^(team|guest)_'},
 			'TABLE diary_a', 'TABLE diary_b' ] });
 
@@ -131,6 +151,27 @@ sub related_to_waiter
 	return map { "$_; $waiter" } grep { _are_related($_, $waiter) } @{ $pair->{held} };
 }
 
+sub _takes_operators { my ($sql) = @_; return $sql =~ /^\w+ (?:OPERATOR|CAST) |FUNCTION same_/; }
+
+sub _needs_operators
+{
+	my ($sql) = @_;
+	return _takes_operators($sql) || $sql !~ /^(?:INSERT|CREATE OR REPLACE FUNCTION|CREATE TYPE) /;
+}
+
+# Returns true if one transaction takes the key of all operators, and the other one needs it.
+sub meet_at_operators
+{
+	my ($pair, $outcome) = @_;
+
+	return if !$outcome->{waits};
+	my $waiter = $pair->{meeting}[ $outcome->{waits} - 1 ];
+
+	return _needs_operators($waiter)
+	  && any { _takes_operators($_) || (_takes_operators($waiter) && _needs_operators($_)) }
+	  @{ $pair->{held} };
+}
+
 # The number makes the changes of the two transactions differ.
 sub _statement
 {
@@ -156,5 +197,11 @@ sub _migrations
 
 sub apply            { return _migrations(@templates); }
 sub apply_with_roles { return _migrations(@templates, (@on_roles) x 5); }
+
+# A later statement of the holder could deadlock with one that waits for the key of all operators.
+sub apply_with_operators
+{
+	return _migrations(@templates, (@on_operators) x 4, (@using_operators) x 2), later => undef;
+}
 
 1;

@@ -323,7 +323,7 @@ our @entries = (
 		},
 	},
 	{
-		dimensions => [qw(ddl roles)],
+		dimensions => [qw(ddl roles operators)],
 		manual => 'Two migrations name the same object',
 		reason => 'Other nodes repeat DDL, so its names must resolve there as they did at first.',
 		case   => {
@@ -338,7 +338,7 @@ our @entries = (
 		},
 	},
 	{
-		dimensions => [qw(ddl roles)],
+		dimensions => [qw(ddl roles operators)],
 		manual => 'Two migrations name the same object',
 		reason => 'The statement waits before it looks for the name, not in the index of a catalog.',
 		case   => {
@@ -356,7 +356,7 @@ our @entries = (
 		},
 	},
 	{
-		dimensions => [qw(ddl roles)],
+		dimensions => [qw(ddl roles operators)],
 		manual => 'a change of an object that their table depends on',
 		reason => 'A row must fit the definitions under which other nodes apply it.',
 		case   => {
@@ -372,7 +372,7 @@ our @entries = (
 		},
 	},
 	{
-		dimensions => [qw(ddl roles)],
+		dimensions => [qw(ddl roles operators)],
 		manual => 'fails because its object does not exist',
 		reason => 'A missing object has no dependents to reserve, so the statement reserves more.',
 		case   => {
@@ -404,6 +404,20 @@ our @entries = (
 
 			return $waiter !~ /INSERT/ && "@{ $pair->{held} } $waiter" =~ / TO app/
 			  && _waits_then_continues($got, @others);
+		},
+	},
+	{
+		dimensions => ['operators'],
+		manual => 'exclude other DDL',
+		reason => 'An expression can use an operator or a cast without naming it.',
+		case   => {
+			shape         => shape('teams'),
+			alters_schema => 1,
+			held          => ['CREATE CAST (code_a AS text) WITH INOUT'],
+			meeting       => ['DROP TABLE diary_b'] },
+		explains => sub {
+			my ($pair, $got, @others) = @_;
+			return MgPairs::Ddl::meet_at_operators($pair, $got) && _waits_then_continues($got, @others);
 		},
 	},
 	{
