@@ -83,7 +83,7 @@ my @on_operators = (
 	q{CREATE OR REPLACE FUNCTION same_@(code_@, code_@) RETURNS bool LANGUAGE sql AS 'SELECT # > 3'});
 
 my @using_operators = (
-	q{CREATE TABLE %fresh_@ AS SELECT 'x'::code_@ === 'x' AS same},
+	q{CREATE VIEW %fresh_@ AS SELECT 'x'::code_@ === 'x' AS same},
 	q{CREATE VIEW %fresh_@ AS SELECT 'x'::code_@ <=> 'x' AS same},
 	q{CREATE VIEW %fresh_@ AS SELECT length('x'::code_@)});
 
