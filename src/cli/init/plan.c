@@ -79,6 +79,16 @@ init_plan_add_http_settings(init_plan *p)
 
 	if (p->http_port == 0)
 		return true;
+
+	/* Every node that joins would inherit a wildcard, whatever its own address. */
+	if (mg_address_is_wildcard(p->node.listen_address) &&
+		conf_get(&p->node.settings, "mgrepl.http_address") == NULL)
+	{
+		cli_error("--http-port needs an address, because --listen-address is a wildcard");
+		cli_hint("The endpoint has no authentication. Specify a private address with "
+				 "--set=mgrepl.http_address=HOST.");
+		return false;
+	}
 	snprintf(port, sizeof(port), "%d", p->http_port);
 	return cli_setup_default(&p->node, "mgrepl.http_port", port) &&
 		cli_setup_default(&p->node, "mgrepl.http_address", cli_setup_host(&p->node, host));

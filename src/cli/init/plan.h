@@ -24,7 +24,10 @@ typedef struct init_plan
 	bool		requires_tls;	/* for state transfers */
 } init_plan;
 
-/* Adds the settings that --http-port stands for, except those that --set has specified. */
+/*
+ * Adds the settings that --http-port stands for, except those that --set has specified.  Reports an
+ * error instead of deriving a wildcard from --listen-address.
+ */
 extern bool init_plan_add_http_settings(init_plan *p);
 
 /* Fills in `options`.  Call it before anything else is added to the settings. */

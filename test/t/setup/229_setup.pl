@@ -86,6 +86,8 @@ my @init = (
 ends(run_on('a', @init, '--network=10.99.0.0'), 2, qr/--network: .* prefix length/s,
 	'a network needs a prefix length');
 ends(run_on('a', @init, '--http-port=65536'), 2, qr/--http-port/, 'the HTTP port is checked');
+ends(run_on('a', @init, '--listen-address=0.0.0.0', "--node-address=$host_a"), 2, qr/--http-port needs an address/,
+	'the HTTP endpoint does not listen on all addresses unasked');
 ends(run_on('a', @init, '--listen-address=0.0.0.0'), 2, qr/also specify --node-address/,
 	'a wildcard is not advertised');
 ends(
