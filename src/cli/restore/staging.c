@@ -87,7 +87,10 @@ disconnect_closed_database(PGconn *conn, const char *database)
 	return !cli_interrupted;
 }
 
-/* A database without a tablespace has no files yet. */
+/*
+ * Disconnects the subscriptions and foreign servers of all databases.  Skips template0, invalid
+ * databases, and closed ones whose files do not exist yet, which have no tablespace.
+ */
 static bool
 disconnect_databases(PGconn *conn)
 {
