@@ -107,7 +107,7 @@ fi
 %{_prefix}/lib/systemd/system/%{sname}-arbitrator.service
 
 %changelog
-* Mon Jan 04 2027 The mgrepl developers <mgrepl@example.org> - 1.7-1
+* Tue Jan 05 2027 The mgrepl developers <mgrepl@example.org> - 1.7-1
 - New upstream version; see CHANGELOG.md.
 
 * Sun Jan 03 2027 The mgrepl developers <mgrepl@example.org> - 1.6-1
