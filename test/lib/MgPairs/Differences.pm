@@ -5,7 +5,8 @@
 #   manual      words of docs/reference/compatibility.md that list the difference
 #   reason      why the cluster differs
 #   dimensions  if present, only pairs with one of these dimensions can have the difference
-#   case        a pair that must have the difference, so that the entry fails when it is obsolete
+#   case        a pair that must have the difference, so that the entry fails when it is obsolete;
+#               if the difference depends on timing, the reason names a test of it instead
 #   explains    returns true if the entry explains the cluster's outcome
 #
 # The function gets the pair, the cluster's outcome, the outcome on one server, and a function that
@@ -16,7 +17,7 @@ package MgPairs::Differences;
 use strict;
 use warnings;
 
-use List::Util qw(any);
+use List::Util qw(all any);
 use MgPairs::Ddl;
 use MgPairs::Isolation;
 use MgPairs::Keyless;
@@ -97,14 +98,31 @@ sub _finds_kept_value
 	  && _same($got, $one_server->('second holder'));
 }
 
-# Returns true if the holder has skipped a row before its node applied the second session's update.
-sub _skips_updated_row
+# Returns true if the holder has skipped a row before its node applied the second session's write.
+sub _skips_before_apply
 {
 	my ($pair, $got, $expected, $one_server) = @_;
 
 	return $pair->{later} && "@{ $pair->{later} }" =~ /DO NOTHING/
-	  && "@{ $pair->{meeting} }" =~ / SET / && !$got->{waits} && !$expected->{waits}
+	  && "@{ $pair->{meeting} }" =~ /INSERT|COPY| SET / && !$got->{waits} && !$expected->{waits}
 	  && $expected->{later} eq 'ERROR 40001' && _same($got, $one_server->('holder second'));
+}
+
+# Returns true if the holder's check of a foreign key has failed before its node applied the second
+# session's write.  One server checks children and partitioned parents with the latest snapshot.
+sub _checks_before_apply
+{
+	my ($pair, $got, $expected, $one_server) = @_;
+	my ($later, $meeting) = map { "@{ $_ // [] }" } @$pair{qw(later meeting)};
+	my $finds_child = $later =~ /DELETE| SET (?:id|u) / && $meeting =~ /(?:DELETE FROM|UPDATE) child/;
+	my $misses_parent = $pair->{shape}{name} eq 'fk_partitioned'
+	  && $later =~ /(?:INTO|UPDATE) child/ && $meeting =~ /(?:INTO|COPY|UPDATE|DELETE FROM) t /;
+
+	return $pair->{begin} =~ /REPEATABLE READ|SERIALIZABLE/ && !$got->{waits}
+	  && (($finds_child && $got->{later} eq 'ERROR 40001')
+		|| ($misses_parent && $got->{later} =~ /^ERROR (?:23503|40001)/))
+	  && _same($got, $expected, qw(held waits meeting))
+	  && _same($got, $one_server->('second'), 'rows');
 }
 
 my $weak_select = qr/DO SELECT (?:FOR KEY SHARE|WHERE|RETURNING)/;
@@ -172,23 +190,27 @@ sub _adds_freed_value
 	  && share_values($other, $adder);
 }
 
-# Returns true if only the second session's COMMIT fails, after a wait for the holder's value.
-sub _second_reuses_value
+# Returns true if only the second session's COMMIT fails, after a wait for a holder that has written.
+sub _second_follows_lock
 {
 	my ($pair, $got, $expected, $one_server) = @_;
+	my $holder = join ';', map { @{ $_ // [] } } @$pair{qw(held later)};
 
-	return $pair->{meeting}[0] eq $serializable && _adds_freed_value(@$pair{qw(meeting held)})
+	return $pair->{meeting}[0] eq $serializable && $holder =~ /INSERT|COPY|DELETE| SET /
 	  && $got->{waits} && $got->{waits} == $expected->{waits} && $got->{end} eq 'COMMIT'
 	  && $got->{meeting} eq $expected->{meeting} =~ s/; COMMIT$/; ERROR 40001/r
 	  && _same($got, $one_server->('holder'), qw(held later end rows));
 }
 
-# Returns true if only the holder's COMMIT fails, after it has added the second session's value.
-sub _holder_reuses_value
+# Returns true if only the holder's COMMIT fails, after it has taken a lock of the second session.
+sub _holder_follows_lock
 {
 	my ($pair, $got, undef, $one_server) = @_;
+	my $conflicts_by_table = $pair->{shape}{name} eq 'overlap'
+	  && all { "@{ $_ // [] }" =~ /INSERT|COPY|DELETE| SET / } @$pair{qw(later meeting)};
 
-	return $pair->{begin} eq $serializable && _adds_freed_value(@$pair{qw(later meeting)})
+	return $pair->{begin} eq $serializable
+	  && ($conflicts_by_table || _adds_freed_value(@$pair{qw(later meeting)}))
 	  && !$got->{waits} && $got->{meeting} =~ /; COMMIT$/ && $got->{end} eq 'ERROR 40001'
 	  && _same($got, $one_server->('ROLLBACK'), qw(held waits meeting later rows));
 }
@@ -201,7 +223,7 @@ our @entries = (
 			shape   => shape('primary'),
 			held    => ['UPDATE t SET v = 1 WHERE id = $1 + 1'],
 			meeting => ['INSERT INTO t (id) VALUES ($1 + 1)'] },
-		explains => sub { return _finds_kept_value(@_) || _skips_updated_row(@_); },
+		explains => sub { return _finds_kept_value(@_) || _skips_before_apply(@_); },
 	},
 	{
 		manual => 'A multi-row statement that is going to fail',
@@ -430,11 +452,14 @@ our @entries = (
 			held          => ['SELECT id FROM t WHERE id = $1 + 1 FOR UPDATE'],
 			meeting       => ['ALTER INDEX t_pkey RENAME TO renamed'] },
 		explains => sub {
-			my ($pair, $got, @others) = @_;
+			my ($pair, $got, $expected, $one_server) = @_;
 			my $both = "@{ $pair->{held} } " . $pair->{meeting}[ $got->{waits} - 1 ];
 
+			return "@{ $pair->{held} }" =~ /RENAME/ && "@{ $pair->{meeting} }" =~ /NOWAIT/
+			  && _same($got, $one_server->('first LOCK t IN EXCLUSIVE MODE'))
+			  if !$got->{waits};
 			return $both =~ /RENAME/ && $both =~ / FOR |LOCK t /
-			  && _waits_then_continues($got, @others);
+			  && _waits_then_continues($got, $expected, $one_server);
 		},
 	},
 	{
@@ -472,13 +497,19 @@ our @entries = (
 	},
 	{
 		dimensions => ['isolation'],
-		manual => 'adds a unique value that another node has freed since its snapshot',
+		manual => 'takes a lock that conflicts with a writer that another node has committed since its snapshot',
 		reason => 'A writeset has one position for all its keys, and the reads need the snapshot.',
 		case   => {
 			shape   => shape('primary'),
 			held    => ['DELETE FROM t WHERE id = $1 + 1'],
 			meeting => [ $serializable, 'INSERT INTO t (id) VALUES ($1 + 1)', 'COMMIT' ] },
-		explains => sub { return _second_reuses_value(@_) || _holder_reuses_value(@_); },
+		explains => sub { return _second_follows_lock(@_) || _holder_follows_lock(@_); },
+	},
+	{
+		dimensions => ['isolation'],
+		manual => 'a foreign key check misses a commit that is not yet applied here',
+		reason => 'Only the statement that takes the snapshot waits for current data; see test 844.',
+		explains => \&_checks_before_apply,
 	},
 	{
 		dimensions => ['limit'],

@@ -83,6 +83,17 @@ $c->wait_sql(2,
 $c->resume(2);
 is(outcome($two->finish), '', 'a check finds a parent that another node has just committed');
 
+# The manual lists this difference, and the generated pairs accept it.
+must($two, 'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM child');
+$c->pause_appliers(2);
+must($one, 'DELETE FROM child WHERE id = 1000');
+$two->start('DELETE FROM parent WHERE id = 1000');
+$c->wait_sql(2,
+	"SELECT wait_event_type = 'Extension' FROM pg_stat_activity WHERE pid = " . $two->pid);
+$c->resume(2);
+is(outcome($two->finish), '40001', 'a later statement of one snapshot finds a deleted child');
+must($two, 'ROLLBACK');
+
 $c->settle;
 is($c->sql($_, $orphans), 0, "node $_ has no row without a parent") for $c->all;
 $c->one_gives_way('optimistic mode', 'INSERT INTO child VALUES (60)',

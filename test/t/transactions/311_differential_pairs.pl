@@ -67,10 +67,11 @@ sub difference
 my $manual = slurp_file("$FindBin::RealBin/../../../docs/reference/compatibility.md");
 for my $entry (@accepted)
 {
+	ok(index($manual, $entry->{manual}) >= 0, "the manual lists: $entry->{manual}");
+	next if !$entry->{case};
 	my $pair = MgPairs::pair(%{ $entry->{case} }, dimensions => $entry->{dimensions} // []);
 	my ($text, $found) = difference($pair, 'COMMIT', outcome($reference, $pair, 'COMMIT'));
 
-	ok(index($manual, $entry->{manual}) >= 0, "the manual lists: $entry->{manual}");
 	is($found && $found->{manual}, $entry->{manual}, 'its case has that difference')
 	  or diag($text // 'The cluster behaves like one server.', "\nThe reason was: $entry->{reason}");
 }
