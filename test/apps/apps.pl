@@ -22,6 +22,9 @@ use Time::HiRes qw(time);
 MgLogs::expect(qr/changes to (?:database|unlogged table) .* are not replicated/,
 	qr/skipping "pgbench_\w+" --- cannot vacuum non-tables/);
 
+# sysbench sends ROLLBACK after a conflict, also if that has ended its transaction.
+MgLogs::expect(qr/there is no transaction in progress/) if grep { m{/sysbench/} } @ARGV;
+
 my %interpreter = (js => 'node', py => '/usr/bin/python3', rb => '/usr/bin/ruby', sh => 'bash', java => 'java');
 
 my $conf = q{
