@@ -12,6 +12,7 @@ use Test::More;
 MgLogs::expect(
 	qr/mgrepl: verification of/,
 	qr/trap ran as/,
+	qr/changes to unlogged table "scratch"/,    # in optimistic mode
 	qr/the cluster lacks transactions/,
 	qr/mgrepl: could not verify/);
 
