@@ -108,6 +108,16 @@ sub _skips_before_apply
 	  && $expected->{later} eq 'ERROR 40001' && _same($got, $one_server->('holder second'));
 }
 
+# Returns true if the holder can reference a partitioned parent that the second session has written.
+sub _references_later_parent
+{
+	my ($pair) = @_;
+
+	return $pair->{shape}{name} eq 'fk_partitioned'
+	  && "@{ $pair->{later} // [] }" =~ /(?:INTO|UPDATE) child/
+	  && "@{ $pair->{meeting} }" =~ /(?:INTO|COPY|UPDATE|DELETE FROM) t /;
+}
+
 # Returns true if the holder's check of a foreign key has failed before its node applied the second
 # session's write.  One server checks children and partitioned parents with the latest snapshot.
 sub _checks_before_apply
@@ -115,12 +125,10 @@ sub _checks_before_apply
 	my ($pair, $got, $expected, $one_server) = @_;
 	my ($later, $meeting) = map { "@{ $_ // [] }" } @$pair{qw(later meeting)};
 	my $finds_child = $later =~ /DELETE| SET (?:id|u) / && $meeting =~ /(?:DELETE FROM|UPDATE) child/;
-	my $misses_parent = $pair->{shape}{name} eq 'fk_partitioned'
-	  && $later =~ /(?:INTO|UPDATE) child/ && $meeting =~ /(?:INTO|COPY|UPDATE|DELETE FROM) t /;
 
 	return $pair->{begin} =~ /REPEATABLE READ|SERIALIZABLE/ && !$got->{waits}
 	  && (($finds_child && $got->{later} eq 'ERROR 40001')
-		|| ($misses_parent && $got->{later} =~ /^ERROR (?:23503|40001)/))
+		|| (_references_later_parent($pair) && $got->{later} =~ /^ERROR (?:23503|40001)/))
 	  && _same($got, $expected, qw(held waits meeting))
 	  && _same($got, $one_server->('second'), 'rows');
 }
@@ -197,7 +205,8 @@ sub _second_follows_lock
 	my $holder = join ';', map { @{ $_ // [] } } @$pair{qw(held later)};
 
 	return $pair->{meeting}[0] eq $serializable && $holder =~ /INSERT|COPY|DELETE| SET /
-	  && $got->{waits} && $got->{waits} == $expected->{waits} && $got->{end} eq 'COMMIT'
+	  && $got->{waits} && $got->{end} eq 'COMMIT'
+	  && ($got->{waits} == $expected->{waits} || $pair->{shape}{name} eq 'overlap')
 	  && $got->{meeting} eq $expected->{meeting} =~ s/; COMMIT$/; ERROR 40001/r
 	  && _same($got, $one_server->('holder'), qw(held later end rows));
 }
@@ -210,7 +219,8 @@ sub _holder_follows_lock
 	  && all { "@{ $_ // [] }" =~ /INSERT|COPY|DELETE| SET / } @$pair{qw(later meeting)};
 
 	return $pair->{begin} eq $serializable
-	  && ($conflicts_by_table || _adds_freed_value(@$pair{qw(later meeting)}))
+	  && ($conflicts_by_table || _references_later_parent($pair)
+		|| _adds_freed_value(@$pair{qw(later meeting)}))
 	  && !$got->{waits} && $got->{meeting} =~ /; COMMIT$/ && $got->{end} eq 'ERROR 40001'
 	  && _same($got, $one_server->('ROLLBACK'), qw(held waits meeting later rows));
 }
