@@ -7,7 +7,7 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, calm => 1, setup => <<'SQL');
+my $c = MgCluster->new(nodes => 2, mode => 'transparent', calm => 1, setup => <<'SQL');
 CREATE TABLE t (id int PRIMARY KEY, customer bigint, shop int, v int DEFAULT 0);
 CREATE INDEX by_shop ON t (shop) WHERE v >= 0;
 CREATE INDEX by_customer ON t (customer, shop);
