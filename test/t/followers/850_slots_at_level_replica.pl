@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use IPC::Run;
 use MgCluster;
 use Test::More;
 
@@ -34,6 +35,11 @@ $c->sql(1, q{SELECT pg_drop_replication_slot('plain')});
 ok(MgCluster::wait_for('the release', sub { $c->try(2, $create)->{ok} }), 'the home is released');
 $c->sql(2, q{SELECT pg_drop_replication_slot('plain')});
 $c->wait_sql($_, $level, 'replica') for $c->all;
+
+# Node 1 refuses consumers until node 2 has released the home, which it does in the background.
+my $consumer = $c->node(1)->connstr($c->{database}) . ' replication=database';
+MgCluster::wait_for('the second release',
+	sub { IPC::Run::run([ 'psql', '-X', $consumer, '-c', 'IDENTIFY_SYSTEM' ], '>&', \my $output) });
 
 # ---- cluster slots ----
 
