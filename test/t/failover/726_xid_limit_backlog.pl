@@ -19,7 +19,9 @@ MgXids::lower_multixact_limit($c, 3, 1000);
 like(MgXids::wait_condition($c, 3, 3, 'xid_limit'), qr/^1000 multixact IDs are left .*run VACUUM/,
 	'the condition names multixacts');
 $c->refuses(3, 'INSERT INTO t VALUES (1)', '54000', qr/wraparound/, 'the node refuses writes');
-$c->sql(3, 'VACUUM');
+
+# The lowered limit is not in the catalogs.  It is recomputed only if datfrozenxid advances.
+$c->sql(3, 'VACUUM FREEZE');
 MgXids::wait_frozen($c, 3);
 ok($c->try(3, 'INSERT INTO t VALUES (1)')->{ok}, 'VACUUM ends that');
 

@@ -107,8 +107,9 @@ fails('team', $_) for 'SELECT amount FROM hr.pay WHERE id = 2',
   q{INSERT INTO hr.pay VALUES (2) ON CONFLICT (id) DO UPDATE SET amount = 1}, 'TRUNCATE hr.pay',
   'COPY hr.pay TO STDOUT', 'CREATE TABLE tied (id int REFERENCES hr.pay)',
   'CREATE INDEX CONCURRENTLY ON hr.pay (amount)', 'DROP TABLE hr.pay';
-MgLogs::expect(qr/skipping "pay"/);
-fails('team', 'ANALYZE hr.pay', qr/skipping "pay"/);
+my $skipped = qr/skipping "pay"|permission denied to analyze "pay"/;
+MgLogs::expect($skipped);
+fails('team', 'ANALYZE hr.pay', $skipped);
 
 as('hr', q{ALTER TABLE pay ENABLE ROW LEVEL SECURITY;
 	CREATE POLICY own ON pay USING (who = current_user); ANALYZE pay});

@@ -134,6 +134,9 @@ my $lost;
 note("$repeated transfers were repeated");
 is_deeply($errors, [], 'they all commit while the busiest member is killed');
 
+# The final checks need file descriptors, whose limit is often 1024.
+close $_ for @sockets;
+
 $q->wait_sql(1, 'SELECT count(*) FROM mgrepl.in_doubt', 0);
 is($q->sql(1, "SELECT id <= $clients, balance, count(*) FROM account GROUP BY 1, 2 ORDER BY 1, 2"),
 	"f|102|$clients\nt|98|$clients", 'each balance is exact');

@@ -19,9 +19,11 @@ is(back_up('a')->{exit}, 0, 'the group has a backup');
 my $before = checkpoint();
 archive_all('a');
 
-# The record fills the rest of one file.  The next file has its end, and is lost in the crash.
+# The record fills the rest of one file.  The next file has its end, and is lost in the crash.  The
+# message is not replicated, because a node that has lost a flushed commit would not start.
 my $first = sql('a', 'CHECKPOINT', 'SELECT pg_walfile_name(pg_current_wal_insert_lsn())');
-my $lost = sql('a', q{SELECT pg_walfile_name(pg_logical_emit_message(true, 'f', repeat('x', 1100000)))});
+my $lost = sql('a', 'SET mgrepl.replicate = off',
+	q{SELECT pg_walfile_name(pg_logical_emit_message(true, 'f', repeat('x', 1100000)))});
 sql('a', 'SET mgrepl.replicate = off', 'CREATE TEMP TABLE flushed ()');
 MgCluster::wait_for("file $first", sub { -e archive_of('a') . "/$first" });
 stop('a');

@@ -273,6 +273,7 @@ my $oldest = { 15 => 9, 16 => 5, 17 => 1 }->{$major} // 0;
 SKIP:
 {
 	skip 'there is no earlier minor release', 1 if ($minor // 0) <= $oldest;
+	MgLogs::expect(qr/could not verify that it supports this build/);
 	is_warned(start_altered($major * 10000 + $oldest, 'before'), qr/older than the headers/,
 		'the oldest supported minor release causes a warning');
 }

@@ -88,8 +88,8 @@ like($advice, qr/^n2\|cluster setting work_mem is overridden/m, '... also to doc
 like($advice, qr/mgrepl.mode differs.*postgresql.conf on n1, .*postgresql.auto.conf on n2/, 'a differing mode, and its files');
 $c->sql(2, $_) for 'ALTER SYSTEM RESET ALL', 'SELECT pg_reload_conf()';
 shows('work_mem', '9MB', "ALTER SYSTEM RESET restores the cluster's value");
-$c->node(3)->append_conf('postgresql.conf', "datestyle = 'MDY,ISO'\nmgrepl.mode = 'Transparent'\njit = true");
-is($c->sql(1, q{SELECT name FROM mgrepl.drift WHERE name IN ('DateStyle', 'mgrepl.mode', 'jit')}), '', 'another spelling is no drift');
+$c->node(3)->append_conf('postgresql.conf', "datestyle = 'MDY,ISO'\nmgrepl.mode = 'Transparent'\ngeqo = true");
+is($c->sql(1, q{SELECT name FROM mgrepl.drift WHERE name IN ('DateStyle', 'mgrepl.mode', 'geqo')}), '', 'another spelling is no drift');
 
 # ---- a setting that only one node knows ----
 like(config(2, qw(set auto_explain.log_analyze on)), qr/^6: .*applied on n2\n  rejected on n1, n3: unrecognized/s,
