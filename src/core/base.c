@@ -48,12 +48,9 @@ mg_status_name(mg_status status)
 	return "unknown status";	/* a number from elsewhere */
 }
 
-volatile bool mg_assertion_has_failed = false;
-
 void
 mg_assert_failed(const char *what, const char *file, int line)
 {
-	mg_assertion_has_failed = true;
 	fprintf(stderr, "mgrepl: assertion failed: %s (%s:%d)\n", what, file, line);
 	fflush(stderr);
 	abort();

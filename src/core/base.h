@@ -92,9 +92,6 @@ extern void mg_assert_failed(const char *what, const char *file, int line)
 
 #define MG_MUST_USE __attribute__((warn_unused_result))
 
-/* Set by mg_assert_failed(), so that a handler of SIGABRT can recognize a bug. */
-extern volatile bool mg_assertion_has_failed;
-
 /*
  * Reports a failed allocation; "bytes" is 0 if its size is unknown.  It calls the handler, which
  * must not return, or aborts if there is none.  The object that needed the memory is unusable

@@ -19,8 +19,11 @@
  */
 extern void mg_thread_memory_guard(void);
 
-/* Lets the next abort take effect, whatever errno is.  Does nothing without the guard. */
-extern void mg_thread_memory_allow_abort(void);
+/*
+ * Replaces abort() in ZeroMQ: handles a failed allocation, and aborts for any other reason.  The
+ * owner must redirect that library's calls to it, after mg_thread_memory_guard().
+ */
+extern void mg_thread_memory_abort(void) __attribute__((noreturn));
 
 /* Calls mg_out_of_memory() if another thread has stopped.  Only for the owner. */
 extern void mg_thread_memory_check(void);

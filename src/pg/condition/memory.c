@@ -7,6 +7,7 @@
 #include "postgres.h"
 
 #include <unistd.h>
+#include <zmq.h>
 
 #include "storage/ipc.h"
 
@@ -16,6 +17,7 @@
 #include "pg/condition/tests.h"
 #include "pg/node/error_policy.h"
 #include "pg/node/shmem.h"
+#include "pg/patch/library_calls.h"
 #include "pg/util/clock.h"
 
 #define HOLDS_US	INT64CONST(5000000)
@@ -55,8 +57,14 @@ mgrepl_memory_install(void)
 void
 mgrepl_memory_guard_provider(void)
 {
+	const MgRedirection redirection = {abort, mg_thread_memory_abort};
+
 	failure_level = FATAL;
 	mg_thread_memory_guard();
+	if (mgrepl_library_calls_redirect_in((pg_funcptr_t) zmq_version, &redirection, 1) == 0)
+		ereport(LOG,
+				(errmsg("mgrepl: a failed allocation in ZeroMQ would restart this server"),
+				 errdetail("Patch \"library_calls\" could not redirect its calls of abort().")));
 }
 
 void
@@ -70,10 +78,8 @@ mgrepl_memory_note_shortage(void)
 void
 mgrepl_memory_on_message(const ErrorData *error)
 {
-	if (error->elevel == PANIC)
-		mg_thread_memory_allow_abort();
-	else if (error->elevel >= ERROR && error->saved_errno == ENOMEM &&
-			 mgrepl_test_is_system_worker() && mgrepl_error_class(error) == MG_ERROR_RESOURCE)
+	if (error->elevel >= ERROR && error->elevel < PANIC && error->saved_errno == ENOMEM &&
+		mgrepl_test_is_system_worker() && mgrepl_error_class(error) == MG_ERROR_RESOURCE)
 		mgrepl_memory_note_shortage();
 }
 
