@@ -26,7 +26,7 @@ write_address(pg_funcptr_t *slot, pg_funcptr_t to, uintptr_t closed_from, uintpt
 	uintptr_t	page = (uintptr_t) slot - (uintptr_t) slot % size;
 
 	if (mprotect((void *) page, size, PROT_READ | PROT_WRITE) != 0)
-		return;					/* as if a session had loaded it */
+		return;					/* the caller sees that nothing has changed */
 	*slot = to;
 	if (page + size > closed_from && page + size <= closed_to)
 		(void) mprotect((void *) page, size, PROT_READ);

@@ -1,13 +1,14 @@
 /*
- * pg/patch/library_calls.h - redirects the calls that other libraries make to the server.
+ * pg/patch/library_calls.h - redirects the calls that other libraries make to the server or libc.
  *
  * C code calls a server function by its address, bypassing the table of built-in functions
  * (builtins.h).  The dynamic loader stores that address in a writable segment of the library.
  * Every word there that equals the address is assumed to be such a reference, and is overwritten.
- * Libraries that a session loads later are not affected.
+ * Libraries that a session loads later are not affected.  A lazily bound call would be missed, but
+ * PostgreSQL loads its modules and their dependencies with RTLD_NOW.
  *
  * Probe: library_calls.
- * Test: test/t/replication/078_sequences.pl.
+ * Tests: test/t/replication/078_sequences.pl, test/t/failover/715_failed_allocations.pl.
  */
 #ifndef MGREPL_PATCH_LIBRARY_CALLS_H
 #define MGREPL_PATCH_LIBRARY_CALLS_H
