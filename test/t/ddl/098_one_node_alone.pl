@@ -159,7 +159,20 @@ $c->refuses(1, q{CREATE TEMP TABLE x (); DROP TABLE x; DO $$ BEGIN EXECUTE forma
 	works($s, 'CREATE DOMAIN pg_temp.d AS int', 'CREATE FUNCTION pg_temp.f() RETURNS int RETURN 1');
 	my $schema = $c->sql(1, q{SELECT typnamespace::regnamespace FROM pg_type WHERE typname = 'd'});
 	$c->refuses(1, $_, '0A000', qr/cannot be replicated/, $_) for "CREATE TABLE s (a $schema.d)", "ALTER TABLE stores ALTER t SET DEFAULT $schema.f()",
-	  "CREATE VIEW v AS SELECT $schema.f()", "CREATE DOMAIN s AS int DEFAULT $schema.f()";
+	  "CREATE DOMAIN s AS int DEFAULT $schema.f()";
+
+	# From PostgreSQL 19 on, a view that uses any temporary object is temporary itself.
+	my $view = "CREATE VIEW v AS SELECT $schema.f()";
+	if ($c->major >= 19)
+	{
+		$before = $c->settle;
+		$c->sql(1, $view);
+		is($c->settle, $before, "$view stays on its node");
+	}
+	else
+	{
+		$c->refuses(1, $view, '0A000', qr/cannot be replicated/, $view);
+	}
 	$s->quit;
 
 	# A comparison of rows takes the oldest family that has its operator.
@@ -167,7 +180,14 @@ $c->refuses(1, q{CREATE TEMP TABLE x (); DROP TABLE x; DO $$ BEGIN EXECUTE forma
 	$c->settle;
 	$s = $c->session(2);
 	works($s, 'CREATE OPERATOR CLASS pg_temp.o FOR TYPE int USING btree AS OPERATOR 1 <<<<, FUNCTION 1 btint4cmp(int, int)');
-	applied('CREATE OPERATOR CLASS o FOR TYPE int USING btree AS OPERATOR 1 <<<<, FUNCTION 1 btint4cmp(int, int); CREATE VIEW compares AS SELECT (1, 2) <<<< (3, 4)');
+	my $compares = 'CREATE OPERATOR CLASS o FOR TYPE int USING btree AS OPERATOR 1 <<<<, FUNCTION 1 btint4cmp(int, int); CREATE VIEW compares AS SELECT (1, 2) <<<< (3, 4)';
+	if ($c->major >= 19)
+	{
+		is($c->try(1, $compares)->{sqlstate}, '42501', 'a view that would be temporary on another node is refused');
+		$s->quit;
+		$c->wait_sql(2, q{SELECT count(*) FROM pg_opclass WHERE opcname = 'o'}, 0);
+	}
+	applied($compares);
 	eval { $s->quit };
 	$c->wait_sql(2, q{SELECT count(*) FROM pg_opclass WHERE opcname = 'o'}, 1);
 	is($c->sql(2, q{SELECT count(*) FROM pg_views WHERE viewname = 'compares'}), 1, 'a view of another node does not end with a session of this one');

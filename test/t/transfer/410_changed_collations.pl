@@ -44,6 +44,9 @@ SET timezone = 'Asia/Tokyo';
 CREATE INDEX word_wrap ON word (wrap(w));
 INSERT INTO word VALUES ('in ');
 });
+
+# From PostgreSQL 17 on, REINDEX ignores the session's search_path.
+$model->sql(1, 'ALTER FUNCTION wrap SET search_path = own, public') if $c->major >= 17;
 $shop->sql(1, q{
 CREATE COLLATION own (provider = icu, locale = 'und');
 CREATE COLLATION loose (provider = icu, locale = 'und', deterministic = false);
