@@ -180,12 +180,13 @@ $c->refuses(1, q{CREATE TEMP TABLE x (); DROP TABLE x; DO $$ BEGIN EXECUTE forma
 	$c->settle;
 	$s = $c->session(2);
 	works($s, 'CREATE OPERATOR CLASS pg_temp.o FOR TYPE int USING btree AS OPERATOR 1 <<<<, FUNCTION 1 btint4cmp(int, int)');
-	my $compares = 'CREATE OPERATOR CLASS o FOR TYPE int USING btree AS OPERATOR 1 <<<<, FUNCTION 1 btint4cmp(int, int); CREATE VIEW compares AS SELECT (1, 2) <<<< (3, 4)';
+	applied('CREATE OPERATOR CLASS o FOR TYPE int USING btree AS OPERATOR 1 <<<<, FUNCTION 1 btint4cmp(int, int)');
+	my $compares = 'CREATE VIEW compares AS SELECT (1, 2) <<<< (3, 4)';
 	if ($c->major >= 19)
 	{
 		is($c->try(1, $compares)->{sqlstate}, '42501', 'a view that would be temporary on another node is refused');
 		$s->quit;
-		$c->wait_sql(2, q{SELECT count(*) FROM pg_opclass WHERE opcname = 'o'}, 0);
+		$c->wait_sql(2, q{SELECT count(*) FROM pg_opclass WHERE opcname = 'o'}, 1);
 	}
 	applied($compares);
 	eval { $s->quit };
