@@ -51,9 +51,11 @@ sub fail
 	my ($place) = grep { !$is_used[$_] } 0 .. $rules - 1 or croak 'too many rules';
 	my $rule = bless { place => $place, nth => $p{nth} // 1 }, __PACKAGE__;
 
-	# PostgreSQL reports these if it cannot copy a setting, or if setlocale() fails at a start.
+	# PostgreSQL reports these if it cannot copy a setting, if setlocale() fails at a start, or if
+	# it cannot assemble a commit record.
 	MgLogs::expect(qr/^WARNING:  out of memory/,
-		qr/^XX000 FATAL:  database locale is incompatible/);
+		qr/^XX000 FATAL:  database locale is incompatible/,
+		qr/^WARNING:  AbortTransaction while in COMMIT state/);
 	$is_used[$place] = 1;
 	_write($place * $rule_bytes + 4,
 		pack 'l4 Z44', 0, $rule->{nth}, $p{lasting} ? 2**31 - 1 : $rule->{nth},
