@@ -441,13 +441,16 @@ cmp_ok($c->sql($_, q{SELECT nextval('s')}), '>', 1000001, "so does node $_") for
 
 # ---- a number that was told never comes again ----
 {
+	# Whether node 3 has values of "s" left depends on timing.  CACHE gives it a block for certain.
+	$c->sql(3, q{CREATE SEQUENCE unshared CACHE 100});
+	$c->sql(3, q{SELECT nextval('unshared')});
 	my @told = map { split /\n/, $c->sql($_, q{SELECT nextval('s') FROM generate_series(1, 400)}) } $c->all;
 	$c->pause($_, 1) for 1, 2;
 	my $alone = $c->session(3);
 	$c->wait_sql(3, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'NON_PRIMARY');
+	is($alone->run(q{SELECT nextval('unshared')})->{out}, 2, 'without a majority a node uses up what it has');
 	my $r = $alone->run(q{SELECT nextval('s')});
-	ok($r->{ok}, 'without a majority a node uses up what it has');
-	push @told, $r->{out};
+	push @told, $r->{out} if $r->{ok};
 	$r = $alone->run(q{SELECT count(nextval('s')) FROM generate_series(1, 200000)});
 	is($r->{sqlstate}, '57P03', 'and then has no more');
 	$alone->quit;
