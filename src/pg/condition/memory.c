@@ -6,8 +6,8 @@
  */
 #include "postgres.h"
 
+#include <dlfcn.h>
 #include <unistd.h>
-#include <zmq.h>
 
 #include "storage/ipc.h"
 
@@ -58,10 +58,11 @@ void
 mgrepl_memory_guard_provider(void)
 {
 	const MgRedirection redirection = {abort, mg_thread_memory_abort};
+	pg_funcptr_t in_zeromq = (pg_funcptr_t) dlsym(RTLD_DEFAULT, "zmq_version");
 
 	failure_level = FATAL;
 	mg_thread_memory_guard();
-	if (mgrepl_library_calls_redirect_in((pg_funcptr_t) zmq_version, &redirection, 1) == 0)
+	if (in_zeromq == NULL || mgrepl_library_calls_redirect_in(in_zeromq, &redirection, 1) == 0)
 		ereport(LOG,
 				(errmsg("mgrepl: a failed allocation in ZeroMQ would restart this server"),
 				 errdetail("Patch \"library_calls\" could not redirect its calls of abort().")));
