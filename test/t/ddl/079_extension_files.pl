@@ -82,6 +82,9 @@ $c->wait_synced(2);
 # ---- settings of a library that the session has loaded, and no applier; abbreviations that node 2 does not have ----
 $c->sql(1, 'CREATE ROLE joe LOGIN; GRANT CREATE ON SCHEMA public TO joe; CREATE PROCEDURE twice(int, OUT int) LANGUAGE plpgsql AS $$BEGIN END$$');
 restart_with_own_files();
+
+# PostgreSQL warns a process of node 2 that connects while the database has this setting.
+MgLogs::expect(qr/invalid value for parameter "timezone_abbreviations"/);
 my $s = $c->session(1);
 for my $sql ('SET SESSION AUTHORIZATION joe', q{SELECT similarity('a', 'b')}, q{SET timezone_abbreviations = 'India'},
 	q{CREATE FUNCTION lower(text) RETURNS bool LANGUAGE sql SET pg_trgm.similarity_threshold = 0.5 SET search_path = public, "$user" RETURN true},
