@@ -10,6 +10,13 @@
 cp -R "$NODE_PATH/pg" "$NODE_POSTGRES/packages/pg/test" "$work/" || exit 1
 mv "$work/test" "$work/pg/"
 cd "$work/pg" || exit 1
+
+# The suite allows 5 s for each test.  On a busy machine, that is too short for one with 5,000 statements.
+sed -i 's/this.timeout = 5000$/this.timeout = 50000/' test/suite.js
+grep -q 'this.timeout = 50000$' test/suite.js || { echo 'test/suite.js has no time limit to raise' >&2; exit 1; }
+
+# One file tests the default application name, which the TAP modules have replaced.
+unset PGAPPNAME
 export PGPORT=${ports[0]} PGPASSWORD=none PGTESTNOSSL=true TZ=GMT
 for file in $(find test/integration -name '*-tests.js' | sort); do
 	if timeout 60 node "$file" >"$work/out" 2>&1; then
