@@ -21,14 +21,24 @@ my ($in_a, $in_b) = map { $_->sql(1, 'SELECT min(id) FROM account') } $rig->grou
 
 sub add { my ($id) = @_; return "UPDATE account SET balance = balance + 1 WHERE id = $id"; }
 
-# Waits for a checkpoint that has all earlier commits, and returns its name.
+# Runs a write, waits for a checkpoint that has all commits from before the call, and returns its
+# name.  The write is repeated only if a checkpoint was in progress: that one may contain the write,
+# and then no other would follow.
 sub checkpoint_after
 {
-	my ($sql, $in) = @_;
-	$in //= $q;
-	my $before = $in->sql(1, "SELECT now(); $sql");
-	$in->wait_sql(1, "SELECT max(taken) > '$before' FROM mgrepl.global_checkpoints", 't');
-	return $in->sql(1, 'SELECT name FROM mgrepl.global_checkpoints LIMIT 1');
+	my ($write) = @_;
+	my $start = $q->sql(1, 'SELECT now()');
+	my $latest = q{(SELECT coalesce(max(taken), '-infinity') FROM mgrepl.global_checkpoints)};
+	my $is_later = 'f';
+
+	while ($is_later eq 'f')
+	{
+		my $before = $q->sql(1, "SELECT $latest");
+		$q->sql(1, $write);
+		$q->wait_sql(1, "SELECT $latest > '$before'", 't');
+		$is_later = $q->sql(1, "SELECT $latest > '$start'");
+	}
+	return $q->sql(1, 'SELECT name FROM mgrepl.global_checkpoints LIMIT 1');
 }
 
 sub wait_condition
@@ -40,7 +50,7 @@ sub wait_condition
 
 # ---- writes and idleness, with a second database in the same clusters ----
 $q->main->sql(1, q{SELECT mgrepl.add_group('a', '} . $rig->conninfo('a') . q{')});
-checkpoint_after('', $q->main) if !$q->main->sql(1, 'SELECT name FROM mgrepl.global_checkpoints');
+$q->main->wait_sql(1, 'SELECT count(*) > 0 FROM mgrepl.global_checkpoints', 't');
 
 # The worker's rounds show in the groups, so several pass between two equal positions.
 sub wait_idle
