@@ -3,7 +3,8 @@
 # One clean run shows the steps: each connection, statement and written file, and the start and the
 # end of each program.  A case repeats the run with a fault at one step; see steps.c.
 #
-# By default a seeded sample of the cases runs, and with MGREPL_LONG all of them.  ONLY is a regular
+# By default a seeded sample of the cases runs, and with MGREPL_LONG all of them, which can take an
+# hour.  STEP_CASES sets the size of the sample, and overrides MGREPL_LONG.  ONLY is a regular
 # expression that selects cases by name, such as "interrupt at start of pg_ctl stop #1".
 
 package MgSteps;
@@ -14,7 +15,7 @@ use warnings;
 use Carp;
 use File::Basename qw(dirname);
 use IPC::Run;
-use List::Util qw(any shuffle);
+use List::Util qw(any min shuffle);
 use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -54,18 +55,14 @@ sub _run
 	return \%run;
 }
 
-# A connection or statement that recurs before the next file or program counts once.  That omits the
-# set-up of further sessions, and the rounds of a wait, whose number varies.
 sub _cases
 {
 	my (@log) = @_;
-	my (%count, %is_recent, @cases);
+	my (%count, @cases);
 
 	for my $step (@log)
 	{
 		my $count = ++$count{$step};
-		%is_recent = () if $step !~ /^(?:connect|statement)/;
-		next if $is_recent{$step}++;
 		push @cases,
 		  map { { step => $step, count => $count, fault => $_, name => "$_ at $step #$count" } }
 		  qw(fail interrupt);
@@ -76,16 +73,17 @@ sub _cases
 sub _choose
 {
 	my ($test, @cases) = @_;
+	my $sample = min($ENV{STEP_CASES} || $test->{sample}, scalar @cases);
 	my @chosen;
 
 	return grep { $_->{name} =~ /$ENV{ONLY}/ } @cases if $ENV{ONLY};
-	return @cases if $ENV{MGREPL_LONG};
+	return @cases if $ENV{MGREPL_LONG} && !$ENV{STEP_CASES};
 	for my $pattern (@{ $test->{always} // [] })
 	{
 		my ($case) = grep { $_->{name} =~ $pattern } @cases or croak "no case matches $pattern";
 		push @chosen, $case;
 	}
-	return @chosen, (shuffle @cases)[ 0 .. $test->{sample} - 1 ];
+	return @chosen, (shuffle @cases)[ 0 .. $sample - 1 ];
 }
 
 # The command may succeed in spite of the fault, as when a signal arrives during its last step.

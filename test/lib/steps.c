@@ -10,6 +10,9 @@
  *	MG_STEPS_FAULT	"fail" or "interrupt"
  *
  * A name omits each word with a digit or a slash, because those differ between runs.
+ *
+ * A connection or statement that recurs before the next file or program is one step.  That omits
+ * the set-up of further sessions, and the rounds of a wait, whose number also differs between runs.
  */
 #include <dlfcn.h>
 #include <errno.h>
@@ -26,6 +29,7 @@
 #include <libpq-fe.h>
 
 #define NAME_BYTES	160
+#define RECENT_MAX	1024
 #define TEXT_WORDS	8			/* of a statement or a parameter */
 #define BLANKS		" \t\n"
 #define FAILING_SQL	"DO $$BEGIN RAISE 'fault of the test'; END$$"
@@ -39,17 +43,25 @@ typedef enum fault
 	FAULT_INTERRUPT
 } fault;
 
+/* Shared with the children that execute programs */
+typedef struct progress
+{
+	long		occurrences;	/* of the chosen name */
+	int			n_recent;
+	char		recent[RECENT_MAX][NAME_BYTES]; /* the steps since the last file or program */
+} progress;
+
 static pid_t command;
-static long *occurrences;		/* shared with the children that execute programs */
+static progress *shared;
 
 __attribute__((constructor))
 static void
 begin(void)
 {
 	command = getpid();
-	occurrences = mmap(NULL, sizeof(long), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS,
-					   -1, 0);
-	if (occurrences == MAP_FAILED || unsetenv("LD_PRELOAD") != 0)
+	shared = mmap(NULL, sizeof(progress), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS,
+				  -1, 0);
+	if (shared == MAP_FAILED || unsetenv("LD_PRELOAD") != 0)
 		abort();
 }
 
@@ -83,7 +95,7 @@ reach(const char *name)
 {
 	int			log = open(variable("MG_STEPS_LOG"), O_WRONLY | O_APPEND | O_CLOEXEC);
 	bool		is_chosen = strcmp(name, variable("MG_STEPS_NAME")) == 0 &&
-		++*occurrences == strtol(variable("MG_STEPS_COUNT"), NULL, 10);
+		++shared->occurrences == strtol(variable("MG_STEPS_COUNT"), NULL, 10);
 
 	if (log < 0 || dprintf(log, "%s\n%s", name, is_chosen ? "FAULT\n" : "") < 0)
 		abort();
@@ -104,13 +116,37 @@ fails(const char *name)
 	return found == FAULT_FAIL;
 }
 
+/* Like fails(), for a file or a program. */
+static bool
+action_fails(const char *name)
+{
+	shared->n_recent = 0;
+	return fails(name);
+}
+
+/* Like fails(), for a connection or a statement.  Returns false if it only repeats a step. */
+static bool
+request_fails(const char *name)
+{
+	int			n = shared->n_recent;
+
+	for (int i = 0; i < n; i++)
+		if (strcmp(shared->recent[i], name) == 0)
+			return false;
+	if (n == RECENT_MAX)
+		abort();
+	snprintf(shared->recent[n], NAME_BYTES, "%s", name);
+	shared->n_recent = n + 1;
+	return fails(name);
+}
+
 /* ---- connections and statements ---- */
 
 /* An invalid option fails before libpq opens a socket. */
 PGconn *
 PQconnectdbParams(const char *const *keywords, const char *const *values, int expand_dbname)
 {
-	if (getpid() == command && fails("connect"))
+	if (getpid() == command && request_fails("connect"))
 		return PQconnectdb("fault_of_the_test=1");
 	return REAL(PQconnectdbParams) (keywords, values, expand_dbname);
 }
@@ -122,7 +158,7 @@ statement_fails(const char *sql, const char *parameter)
 
 	add_words(name, sql);
 	add_words(name, parameter != NULL ? parameter : "");
-	return getpid() == command && fails(name);
+	return getpid() == command && request_fails(name);
 }
 
 int
@@ -149,7 +185,7 @@ rename(const char *from, const char *to)
 	char		name[NAME_BYTES] = "file";
 
 	add_words(name, basename(to));
-	if (getpid() != command || !fails(name))
+	if (getpid() != command || !action_fails(name))
 		return REAL(rename) (from, to);
 	errno = ENOSPC;
 	return -1;
@@ -166,7 +202,7 @@ program_step(const char *kind, char *const *args)
 	while (*++args != NULL)
 		if (**args != '-')
 			add_words(name, *args);
-	if (fails(name))
+	if (action_fails(name))
 	{
 		dprintf(STDERR_FILENO, "fault of the test\n");
 		_exit(1);
