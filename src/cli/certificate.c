@@ -74,6 +74,34 @@ install_file(const cli_server *server, const char *from, const char *name)
 	return false;
 }
 
+/*
+ * Installs a key and its certificate.  After a failure, it puts the previous key back, because the
+ * server does not start with a key that does not match the certificate.
+ */
+static bool
+install_pair(const cli_server *server, const char *key, const char *cert)
+{
+	char		current[CLI_PATH_MAX];
+	char		previous[CLI_PATH_MAX];
+	bool		has_previous = is_generated(server, KEY_FILE);
+
+	cli_server_path(server, KEY_FILE, current);
+	cli_server_path(server, TEMP_PREFIX "previous.key", previous);
+	if (has_previous && rename(current, previous) != 0)
+	{
+		cli_error("could not rename file \"%s\": %s", current, strerror(errno));
+		return false;
+	}
+	if (install_file(server, key, KEY_FILE) && install_file(server, cert, CERT_FILE))
+	{
+		(void) unlink(previous);
+		return true;
+	}
+	if (has_previous && rename(previous, current) != 0)
+		cli_error("could not rename file \"%s\" to \"%s\": %s", previous, current, strerror(errno));
+	return false;
+}
+
 /* Channel binding needs a signature algorithm with a named hash, which excludes Ed25519. */
 static bool
 generate(const cli_server *server)
@@ -97,7 +125,7 @@ generate(const cli_server *server)
 		cli_error("could not create a TLS certificate: %s", mg_program_last_line(&program));
 		cli_hint("Install the openssl program, or set ssl_cert_file and ssl_key_file.");
 	}
-	good = good && install_file(server, key, KEY_FILE) && install_file(server, cert, CERT_FILE);
+	good = good && install_pair(server, key, cert);
 	(void) unlink(key);
 	(void) unlink(cert);
 	return good;

@@ -268,9 +268,18 @@ take_setting(heir *h, const mg_donor_setting *s)
 		return true;
 	if (!is_accepted(h->node, s->name, s->value, &program))
 	{
-		if (!cli_interrupted)
-			cli_say("%s = '%s' is not copied, because this server lacks it", s->name, s->value);
-		return !cli_interrupted;
+		if (cli_interrupted)
+			return false;
+
+		/* A refusal is a FATAL message.  A program that did not run or was killed has none. */
+		if (strstr(program.said, "FATAL:") == NULL)
+		{
+			cli_error("could not check the setting %s: %s", s->name,
+					  mg_program_last_line(&program));
+			return false;
+		}
+		cli_say("%s = '%s' is not copied, because this server lacks it", s->name, s->value);
+		return true;
 	}
 	report(h, s->name, s->value, "is replaced by", "'s");
 	if (is_copied)

@@ -82,7 +82,9 @@ sub is_member
 }
 
 MgSteps::check(prepare => \&prepare, after_failure => \&is_undone, after_success => \&is_member,
-	always => [qr/^fail at file postgresql.auto.conf/], sample => 1);
+	always => [ qr/^fail at file postgresql.auto.conf/, qr/^fail at start of postgres TimeZone #2/,
+		qr/^fail at file server.crt #2/ ],
+	sample => 1);
 
 # The root of a new file system is empty, and open to all users.
 retire('a', 'b');
