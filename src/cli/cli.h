@@ -155,6 +155,9 @@ extern PGresult *cli_check_result(PGconn *conn, PGresult *result);
 /* Runs one statement; false: the error has been reported. */
 extern bool cli_execute(PGconn *conn, const char *sql);
 
+/* Ends the transaction, unless its BEGIN has failed.  Reports no error. */
+extern void cli_rollback(PGconn *conn);
+
 /*
  * These take the result of cli_query(), which may be NULL, and free it.  The first runs each row as
  * a statement, unless interrupted.  The second reports the first row as an error and its hint.

@@ -476,6 +476,13 @@ cli_execute(PGconn *conn, const char *sql)
 	return good;
 }
 
+void
+cli_rollback(PGconn *conn)
+{
+	if (PQtransactionStatus(conn) != PQTRANS_IDLE)
+		PQclear(cli_exec(conn, "ROLLBACK"));
+}
+
 bool
 cli_execute_rows(PGconn *conn, PGresult *statements)
 {

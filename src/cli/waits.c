@@ -54,7 +54,7 @@ explain(PGconn *conn, bool is_slow)
 		print_rows(conn, observer, blockers_sql) == 0 && is_slow)
 		(void) print_rows(conn, observer, activity_sql);
 	PQclear(begun);
-	PQclear(cli_exec(observer, "ROLLBACK"));
+	cli_rollback(observer);
 	PQfinish(observer);
 }
 

@@ -357,7 +357,7 @@ ask_database(PGconn *server, const char *database, const char *sql, const char *
 	/* The owner of a database chooses its search_path. */
 	PQclear(cli_exec(conn, "BEGIN; SET LOCAL search_path = pg_catalog"));
 	result = cli_exec_params(conn, sql, parameter != NULL, &parameter);
-	PQclear(cli_exec(conn, "ROLLBACK"));
+	cli_rollback(conn);
 	PQfinish(conn);
 	return result;
 }

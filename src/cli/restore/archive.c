@@ -96,7 +96,7 @@ catch_up(PGconn *conn, int timeout_s)
 		cli_execute(conn, "SET LOCAL mgrepl.sync_wait = on") &&
 		cli_execute(conn, "SELECT FROM pg_class LIMIT 1") && cli_execute(conn, "COMMIT"))
 		return true;
-	PQclear(cli_exec(conn, "ROLLBACK"));
+	cli_rollback(conn);
 	cli_error("the node did not catch up with its cluster");
 	cli_hint("Check the node with mgreplctl status, or raise --timeout.");
 	return false;

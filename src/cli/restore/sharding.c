@@ -103,7 +103,7 @@ cli_sharding_survey(PGconn *conn)
 					 " SET LOCAL search_path = pg_catalog"));
 	names = cli_query(conn, "SELECT datname FROM pg_database"
 					  " WHERE datallowconn AND datconnlimit <> -2 ORDER BY 1", 0, NULL);
-	PQclear(cli_exec(conn, "ROLLBACK"));
+	cli_rollback(conn);
 	if (names == NULL)
 		fputs(UNCHECKED_KEY " *\n", to);
 	for (int i = 0; i < PQntuples(names) && !cli_interrupted; i++)

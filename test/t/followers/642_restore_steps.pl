@@ -75,7 +75,7 @@ sub after_success
 subtest('the first restore', \&after_success, must((prepare())[ 1 .. $#restore ]));
 
 MgSteps::check(prepare => \&prepare, after_failure => \&after_failure, after_success => \&after_success,
-	sample => 1);
+	always => [qr/^fail at statement BEGIN; SET LOCAL mgrepl.dirty_reads/], sample => 1);
 
 # A killed command cannot undo anything, so the next one does.
 subtest 'a kill during recovery' => sub {
