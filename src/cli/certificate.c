@@ -74,31 +74,58 @@ install_file(const cli_server *server, const char *from, const char *name)
 	return false;
 }
 
+/* Renames a file to the name that keeps its previous version.  The file need not exist. */
+static bool
+set_aside(const cli_server *server, const char *name, const char *previous)
+{
+	char		path[CLI_PATH_MAX];
+
+	(void) unlink(previous);
+	if (rename(cli_server_path(server, name, path), previous) == 0 || errno == ENOENT)
+		return true;
+	cli_error("could not rename file \"%s\": %s", path, strerror(errno));
+	return false;
+}
+
+/* Undoes set_aside().  If the file had no previous version, the new one is removed. */
+static void
+put_back(const cli_server *server, const char *name, const char *previous)
+{
+	char		path[CLI_PATH_MAX];
+
+	if (rename(previous, cli_server_path(server, name, path)) == 0)
+		return;
+	if (errno == ENOENT)
+		(void) unlink(path);
+	else
+		cli_error("could not rename file \"%s\" to \"%s\": %s", previous, path, strerror(errno));
+}
+
 /*
- * Installs a key and its certificate.  After a failure, it puts the previous key back, because the
- * server does not start with a key that does not match the certificate.
+ * Installs a key and its certificate.  After a failure, it puts both previous files back, because
+ * the server does not start with a key that does not match the certificate.
  */
 static bool
 install_pair(const cli_server *server, const char *key, const char *cert)
 {
-	char		current[CLI_PATH_MAX];
-	char		previous[CLI_PATH_MAX];
-	bool		has_previous = is_generated(server, KEY_FILE);
+	char		previous_key[CLI_PATH_MAX];
+	char		previous_cert[CLI_PATH_MAX];
 
-	cli_server_path(server, KEY_FILE, current);
-	cli_server_path(server, TEMP_PREFIX "previous.key", previous);
-	if (has_previous && rename(current, previous) != 0)
-	{
-		cli_error("could not rename file \"%s\": %s", current, strerror(errno));
+	cli_server_path(server, TEMP_PREFIX "previous.key", previous_key);
+	cli_server_path(server, TEMP_PREFIX "previous.crt", previous_cert);
+	if (!set_aside(server, KEY_FILE, previous_key))
 		return false;
-	}
-	if (install_file(server, key, KEY_FILE) && install_file(server, cert, CERT_FILE))
+	if (set_aside(server, CERT_FILE, previous_cert))
 	{
-		(void) unlink(previous);
-		return true;
+		if (install_file(server, key, KEY_FILE) && install_file(server, cert, CERT_FILE))
+		{
+			(void) unlink(previous_key);
+			(void) unlink(previous_cert);
+			return true;
+		}
+		put_back(server, CERT_FILE, previous_cert);
 	}
-	if (has_previous && rename(previous, current) != 0)
-		cli_error("could not rename file \"%s\" to \"%s\": %s", previous, current, strerror(errno));
+	put_back(server, KEY_FILE, previous_key);
 	return false;
 }
 

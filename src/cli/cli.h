@@ -155,7 +155,7 @@ extern PGresult *cli_check_result(PGconn *conn, PGresult *result);
 /* Runs one statement; false: the error has been reported. */
 extern bool cli_execute(PGconn *conn, const char *sql);
 
-/* Ends the transaction, unless its BEGIN has failed.  Reports no error. */
+/* Rolls back the open transaction, if any.  Reports no error. */
 extern void cli_rollback(PGconn *conn);
 
 /*

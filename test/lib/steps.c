@@ -124,7 +124,7 @@ action_fails(const char *name)
 	return fails(name);
 }
 
-/* Like fails(), for a connection or a statement.  Returns false if it only repeats a step. */
+/* Like fails(), for a connection or a statement.  A repetition is neither logged nor counted. */
 static bool
 request_fails(const char *name)
 {

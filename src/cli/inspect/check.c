@@ -343,7 +343,7 @@ look_for_good(const char *table, const char *buckets, char **keys)
 	PQclear(cli_exec(nodes[0].conn, BEGIN));
 	good = cli_value(nodes[0].conn, "SELECT relkind FROM pg_catalog.pg_class WHERE oid = $1::pg_catalog.regclass", table, kind, sizeof(kind)) &&
 		(kind[0] == 'm' || hold_off_writers(table, "SHARE")) && look_again(table, buckets, keys);
-	PQclear(cli_exec(nodes[0].conn, "ROLLBACK"));
+	cli_rollback(nodes[0].conn);
 	return good;
 }
 
@@ -742,7 +742,7 @@ value_under_users_path(const char *sql, const char *parameter, char *value, size
 	bool		good = cli_execute(conn, "BEGIN") && cli_execute(conn, "SET LOCAL search_path TO DEFAULT") &&
 		cli_value(conn, sql, parameter, value, cap);
 
-	PQclear(cli_exec(conn, "ROLLBACK"));
+	cli_rollback(conn);
 	return good;
 }
 

@@ -21,9 +21,9 @@ my ($in_a, $in_b) = map { $_->sql(1, 'SELECT min(id) FROM account') } $rig->grou
 
 sub add { my ($id) = @_; return "UPDATE account SET balance = balance + 1 WHERE id = $id"; }
 
-# Runs a write, waits for a checkpoint that has all commits from before the call, and returns its
-# name.  The write is repeated only if a checkpoint was in progress: that one may contain the write,
-# and then no other would follow.
+# Causes a checkpoint with a write, and returns its name.  It has all commits from before the call,
+# but not necessarily the write.  The write is repeated only if a checkpoint was in progress: that
+# one may contain the write, and then no other would follow.
 sub checkpoint_after
 {
 	my ($write) = @_;
