@@ -162,8 +162,11 @@ sub lags
 {
 	my ($missed, $sql, $expected, $name, $more) = @_;
 
-	new_tables($more);
-	must($single, $sql);
+	# Only an unlocked run makes the text known, and recent conflicts can prevent one for a while.
+	MgCluster::wait_for("$name: an unlocked run", sub {
+		new_tables($more);
+		return increase(shortcut_unlocked_statement => sub { must($single, $sql) });
+	});
 	$c->settle;
 	$c->pause_appliers($here);
 	must($holder, $missed);
