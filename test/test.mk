@@ -144,7 +144,7 @@ bench:
 	@bash test/bench/run
 
 .PHONY: bench-release bench-loopback
-bench-release: export BENCH_RELEASE ?= 1.6
+bench-release: export BENCH_RELEASE ?= 1.7
 bench-release: export BENCH_FILTER ?= ^loopback|^zones .* one-node
 bench-release:
 	@BENCH_SYSTEMS='mgrepl-baseline mgrepl' BENCH_ALTERNATE=1 bash test/bench/run

@@ -16,7 +16,7 @@
 %global completion bash-completion/completions/mgreplctl
 
 Name:           %{sname}_%{pgmajorversion}
-Version:        1.7
+Version:        2.0
 Release:        1%{?dist}
 Summary:        Synchronous multi-master replication for PostgreSQL %{pgmajorversion}
 License:        PostgreSQL
@@ -107,6 +107,9 @@ fi
 %{_prefix}/lib/systemd/system/%{sname}-arbitrator.service
 
 %changelog
+* Tue Jan 05 2027 The mgrepl developers <mgrepl@example.org> - 2.0-1
+- New upstream version; see CHANGELOG.md.
+
 * Tue Jan 05 2027 The mgrepl developers <mgrepl@example.org> - 1.7-1
 - New upstream version; see CHANGELOG.md.
 

@@ -5,8 +5,8 @@ SQL_PARTS += $(addprefix src/pg/groups/,query.sql map.sql resolve.sql history.sq
 SQL_PARTS += $(addprefix src/pg/groups/schema/,dependents.sql convert.sql reference.sql move.sql move_copy.sql move_progress.sql convert_online.sql foreign_keys.sql objects.sql concurrent.sql ddl.sql)
 SQL_PARTS += src/pg/groups/monitor/group_conditions.sql
 SQL_PARTS += src/sql/rights.sql
-SQL_SCRIPTS = $(patsubst %,build/mgrepl--%.sql,1.1 1.2 1.3 1.4 1.5 1.6 1.7 \
-	1.0--1.1 1.1--1.2 1.2--1.3 1.3--1.4 1.4--1.5 1.5--1.6 1.6--1.7)
+SQL_SCRIPTS = $(patsubst %,build/mgrepl--%.sql,1.1 1.2 1.3 1.4 1.5 1.6 1.7 2.0 \
+	1.0--1.1 1.1--1.2 1.2--1.3 1.3--1.4 1.4--1.5 1.5--1.6 1.6--1.7 1.7--2.0)
 
 build/mgrepl--$(OWN_VERSION).sql: $(SQL_PARTS)
 	@mkdir -p $(@D)
@@ -32,3 +32,4 @@ $(eval $(call update_script,1.3,1.4))
 $(eval $(call update_script,1.4,1.5,\|PROCEDURE))
 $(eval $(call update_script,1.5,1.6,\|PROCEDURE))
 $(eval $(call update_script,1.6,1.7,\|PROCEDURE))
+$(eval $(call update_script,1.7,2.0,\|PROCEDURE))
