@@ -75,7 +75,7 @@ PG_CPPFLAGS = $(DEPFLAGS) $(VERSION_FLAGS) -Isrc -I. -I$(PG_INCLUDE) -include sr
 PG_CFLAGS = -std=gnu11 $(CALL_CFLAGS) -Wall -Wextra -Wshadow=compatible-local $(WERROR_FLAG) -Wno-unused-parameter -Wno-sign-compare -Wno-missing-field-initializers -Wno-declaration-after-statement -Wno-cast-function-type
 SHLIB_LINK = -Wl,-Bsymbolic-functions $(BUILD_ID) $(SST_LIB) $(HOST_LIB) $(CORE_LIB) -lzmq -lsodium -lzstd -lpq -lpthread -lrt $(HTTP_LIBS)
 
-# Programs: the arbitrator needs no PostgreSQL, the command-line tool its client library.
+# Programs: the arbitrator needs no PostgreSQL, the command-line tool its client libraries.
 ARBITRATOR = build/mgrepl-arbitrator
 MGREPLCTL = build/mgreplctl
 SCRIPTS_built = $(ARBITRATOR) $(MGREPLCTL)
@@ -196,15 +196,24 @@ build/arbitrator/%.o: src/arbitrator/%.c build/flags/COMPILE mgrepl.control
 	@mkdir -p $(@D)
 	$(CC) $(PROGRAM_CFLAGS) $(BUILD_CFLAGS) $(DEPFLAGS) -c -o $@ $<
 
+# PostgreSQL's headers define types such as "text", which local variables may shadow.
+CLI_CFLAGS := $(filter-out -Wshadow,$(PROGRAM_CFLAGS)) -Wshadow=local -Wno-unused-parameter \
+	-isystem $(shell $(PG_CONFIG) --includedir-server 2>/dev/null) -I$(PG_INCLUDE) \
+	-isystem $(shell $(PG_CONFIG) --pkgincludedir 2>/dev/null)/internal
+
+# Debian keeps these libraries with each version's server, and other builds in their libdir.
+FRONTEND_LIBS = libpgfeutils.a libpgcommon.a libpgport.a
+vpath libpg%.a $(shell $(PG_CONFIG) --pkglibdir --libdir 2>/dev/null)
+
 build/cli/%.o: src/cli/%.c build/flags/COMPILE build/flags/SERVER
 	@mkdir -p $(@D)
-	$(CC) $(PROGRAM_CFLAGS) -Wno-unused-parameter -I$(PG_INCLUDE) $(BUILD_CFLAGS) $(DEPFLAGS) -c -o $@ $<
+	$(CC) $(CLI_CFLAGS) $(BUILD_CFLAGS) $(DEPFLAGS) -c -o $@ $<
 
 $(ARBITRATOR): $(ARBITRATOR_OBJS) $(BUILD_ID) $(HOST_LIB) $(CORE_LIB) build/flags/LINK
 	$(CC) $(BUILD_LDFLAGS) -o $@ $(filter %.o %.a,$^) -lzmq -lsodium -lzstd -lpthread
 
-$(MGREPLCTL): $(MGREPLCTL_OBJS) $(BUILD_ID) $(SST_LIB) $(HOST_LIB) $(CORE_LIB) build/flags/LINK
-	$(CC) $(BUILD_LDFLAGS) -o $@ $(filter %.o %.a,$^) -lpq -lzmq -lsodium -lzstd -lpthread
+$(MGREPLCTL): $(MGREPLCTL_OBJS) $(BUILD_ID) $(SST_LIB) $(HOST_LIB) $(CORE_LIB) $(FRONTEND_LIBS) build/flags/LINK
+	$(CC) $(BUILD_LDFLAGS) -o $@ $(filter %.o %.a,$^) -lpq -lzmq -lsodium -lzstd -lpthread -lm
 
 # PGDG's RPM packages keep libpq outside the linker's default path.  -Xlinker puts the directory
 # after that path, because it can have other libraries that the loader would not find.

@@ -9,6 +9,8 @@
 #ifndef MG_CLI_CLI_H
 #define MG_CLI_CLI_H
 
+#include "cli/frontend.h"
+
 #include <signal.h>
 #include <stdbool.h>
 #include <stddef.h>

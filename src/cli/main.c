@@ -50,6 +50,8 @@ has_connection_uri(const char *argument)
 int
 main(int argc, char **argv)
 {
+	pg_logging_init("mgreplctl");
+
 	/* getopt_long() and child programs would repeat a token in their messages. */
 	for (int i = 1; i < argc; i++)
 		if (mg_redact_needed(argv[i]) && !has_connection_uri(argv[i]) &&

@@ -75,7 +75,7 @@ mg_copy_server()
 	while read -r dir; do
 		mg_link_entries "$dir" "$root" || return
 	done < <({
-		"$PG_CONFIG" --sharedir --pkglibdir --libdir --includedir --includedir-server
+		"$PG_CONFIG" --sharedir --pkglibdir --libdir --includedir --pkgincludedir --includedir-server
 		echo "$("$PG_CONFIG" --sharedir)/extension"
 	} | sort -ru)
 
