@@ -243,8 +243,6 @@ AS $$
 DECLARE
     cluster_uuid text := mgrepl.admission_cluster();
     hex_key text := encode(public_key, 'hex');
-    secret bytea := proof;
-    mask bytea;
     invited record;
     good boolean := false;
 BEGIN
@@ -252,14 +250,7 @@ BEGIN
         PERFORM mgrepl.admission_list();
         SELECT n.* INTO invited FROM mgrepl_admission.nodes n
         WHERE n.cluster = cluster_uuid AND n.invitation = accept_invitation.invitation AND n.until > clock_timestamp() FOR UPDATE;
-        IF FOUND AND length(invited.verifier) = 32 THEN
-            -- Format 1, issued by a node with version 1.1 of the extension.
-            mask := sha256(invited.verifier || public_key);
-            FOR i IN 0 .. 31 LOOP
-                secret := set_byte(secret, i, get_byte(proof, i) # get_byte(mask, i));
-            END LOOP;
-            good := sha256(secret) = invited.verifier;
-        ELSIF FOUND THEN
+        IF FOUND THEN
             good := mgrepl.invitation_seal(invited.verifier, public_key, proof, '') IS NOT NULL;
         END IF;
         good := good AND (invited.invited_as IS NOT NULL OR invited.key = hex_key);
@@ -291,11 +282,7 @@ BEGIN
         (SELECT string_agg(concat_ws(' ', k.key, 'until=' || to_char(k.until AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"'), k.kind, k.name), E'\n')
          FROM mgrepl.known_keys() k WHERE k.name <> invited.name),
         concat_ws(' ', hex_key, invited.kind, invited.name)), getdatabaseencoding());
-    IF length(invited.verifier) = 32 THEN
-        seal := sha256(invited.verifier || sha256(answer));
-    ELSE
-        seal := mgrepl.invitation_seal(invited.verifier, public_key, proof, answer);
-    END IF;
+    seal := mgrepl.invitation_seal(invited.verifier, public_key, proof, answer);
 END
 $$;
 COMMENT ON FUNCTION mgrepl.accept_invitation(bytea, bytea, bytea) IS

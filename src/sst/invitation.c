@@ -12,7 +12,6 @@
 #include "host/os/redact.h"
 
 #define TOKEN_PADDING	" \t\r\n\"'`"
-#define TOKEN_REJECTED	"28000"		/* SQLSTATE */
 #define SECRET_DIGITS	((int) MG_KEY_BYTES * 2)
 #define CHECK_DIGITS	8
 
@@ -83,7 +82,7 @@ mg_token_parse(char *text, mg_token *to)
 		text[len - 1] = '\0';
 	at = strchr(text, '@');
 	to->format = token_format(text);
-	if (at == NULL || to->format == 0 || to->format > MG_TOKEN_FORMAT_TLS)
+	if (at == NULL || to->format < MG_TOKEN_FORMAT || to->format > MG_TOKEN_FORMAT_TLS)
 		return false;
 	*at++ = '\0';
 	database = at;
@@ -190,39 +189,15 @@ mg_invitation_seal(const mg_verifier *verifier, const uint8_t key[MG_KEY_BYTES],
 	explicit_bzero(seal_key, sizeof(seal_key));
 }
 
-/* For format 1. */
-static void
-hash_both(const void *a, size_t a_len, const uint8_t b[MG_BOX_HASH_BYTES],
-		  uint8_t to[MG_BOX_HASH_BYTES])
-{
-	uint8_t		both[2 * MG_BOX_HASH_BYTES];
-
-	MG_ASSERT(a_len <= MG_BOX_HASH_BYTES);
-	memcpy(both, a, a_len);
-	memcpy(both + a_len, b, MG_BOX_HASH_BYTES);
-	mg_box_hash(both, a_len + MG_BOX_HASH_BYTES, to);
-	explicit_bzero(both, sizeof(both));
-}
-
 static void
 make_proof(const mg_token *token, const uint8_t key[MG_KEY_BYTES], uint8_t id[MG_BOX_HASH_BYTES],
 		   uint8_t proof[MG_BOX_HASH_BYTES])
 {
 	mg_verifier verifier;
 
-	if (token->format == 1)
-	{
-		hash_both("invitation", strlen("invitation"), token->secret, id);
-		mg_box_hash(token->secret, MG_KEY_BYTES, verifier.stored_key);
-		hash_both(verifier.stored_key, MG_BOX_HASH_BYTES, key, proof);
-		xor_into(proof, token->secret);
-	}
-	else
-	{
-		mg_invitation_derive(token->secret, id, &verifier);
-		derive_client_key(token->secret, proof);
-		apply_signature(&verifier, key, proof);
-	}
+	mg_invitation_derive(token->secret, id, &verifier);
+	derive_client_key(token->secret, proof);
+	apply_signature(&verifier, key, proof);
 	explicit_bzero(&verifier, sizeof(verifier));
 }
 
@@ -235,17 +210,8 @@ is_sealed(const mg_token *token, const uint8_t key[MG_KEY_BYTES], const uint8_t 
 	uint8_t		id[MG_BOX_HASH_BYTES];
 	uint8_t		expected[MG_BOX_HASH_BYTES];
 
-	if (token->format == 1)
-	{
-		mg_box_hash(token->secret, MG_KEY_BYTES, verifier.stored_key);
-		mg_box_hash(answer, len, expected);
-		hash_both(verifier.stored_key, MG_BOX_HASH_BYTES, expected, expected);
-	}
-	else
-	{
-		mg_invitation_derive(token->secret, id, &verifier);
-		mg_invitation_seal(&verifier, key, answer, len, expected);
-	}
+	mg_invitation_derive(token->secret, id, &verifier);
+	mg_invitation_seal(&verifier, key, answer, len, expected);
 	explicit_bzero(&verifier, sizeof(verifier));
 	return mg_box_hashes_equal(seal, expected);
 }
@@ -293,24 +259,6 @@ take_answer(const PGresult *result, const mg_token *token, const uint8_t key[MG_
 	return good;
 }
 
-/* Version 1.1 of the SQL objects rejects a token of format 2 as if it had expired. */
-static void
-explain_rejection(PGconn *conn, mg_trouble *trouble)
-{
-	mg_trouble	ignored;
-	PGresult   *result = mg_donor_query(conn, "SELECT FROM pg_catalog.pg_extension "
-										"WHERE extname = 'mgrepl' AND extversion = '1.1'",
-										NULL, "", &ignored);
-
-	if (result != NULL)
-		(void) mg_trouble_is(trouble,
-							 "Run ALTER EXTENSION mgrepl UPDATE on that member, or use the member "
-							 "that created the token.",
-							 "the member at %s, port %s, has version 1.1 of the extension and "
-							 "cannot verify this token", PQhost(conn), PQport(conn));
-	PQclear(result);
-}
-
 bool
 mg_invitation_accept(PGconn *conn, const mg_token *token, const uint8_t key[MG_KEY_BYTES], mg_admission *out, mg_trouble *trouble)
 {
@@ -330,11 +278,7 @@ mg_invitation_accept(PGconn *conn, const mg_token *token, const uint8_t key[MG_K
 					"pg_catalog.decode('%s', 'hex'), pg_catalog.decode('%s', 'hex'), pg_catalog.decode('%s', 'hex')) a", texts[0], texts[1], texts[2]);
 	result = mg_donor_query(conn, sql, NULL, "Check that this is the main database of a member.", trouble);
 	if (result == NULL)
-	{
-		if (token->format > 1 && strcmp(trouble->state, TOKEN_REJECTED) == 0)
-			explain_rejection(conn, trouble);
 		return false;
-	}
 	good = PQntuples(result) == 1 && take_answer(result, token, key, out);
 	PQclear(result);
 	return good || mg_trouble_is(trouble, "The connection may have been intercepted. Use sslmode=verify-full to verify the server.",

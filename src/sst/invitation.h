@@ -22,13 +22,6 @@
  * Format 3 ("mgrepl3:") has the same protocol and stored verifier.  It tells mgreplctl join to require
  * TLS with channel binding (cli/tls.h).  S is followed by the first 4 bytes of SHA256(S), which
  * detect typing errors.  mgrepl.invite() derives it from a token of format 2.
- *
- * Format 1 ("mgrepl1:") is issued by version 1.1 of the SQL objects, and is still accepted:
- *
- *	id			= SHA256("invitation" || S)
- *	verifier	= SHA256(S)
- *	proof		= S XOR SHA256(verifier || K)
- *	seal		= SHA256(verifier || SHA256(answer))
  */
 #ifndef MG_SNAPSHOT_INVITATION_H
 #define MG_SNAPSHOT_INVITATION_H

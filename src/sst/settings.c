@@ -5,18 +5,12 @@
 
 #include <string.h>
 
-#define WITH_ENTRIES(configured) \
-	"SELECT coalesce(c.name, e[1]), c.value, c.source, e[2] FROM " configured " c" \
+#define SETTINGS_SQL \
+	"SELECT coalesce(c.name, e[1]), c.value, c.source, e[2] FROM mgrepl.configured() c" \
 	" FULL JOIN (SELECT e FROM pg_catalog.pg_roles, pg_catalog.unnest(rolconfig) item," \
 	"  pg_catalog.regexp_match(item, '^" MG_ENTRY_PREFIX "([^=]+)=(.*)$') e" \
 	"  WHERE rolname = '" MG_ENTRY_ROLE "' AND e IS NOT NULL) entries" \
 	" ON e[1] = pg_catalog.lower(c.name COLLATE \"C\") ORDER BY 1"
-
-/* The SQL objects of release 1.3 cannot show a value that a role or database overrides. */
-#define CONFIGURED_1_3 \
-	"(SELECT name, reset_val AS value, coalesce(sourcefile, source) AS source" \
-	" FROM pg_catalog.pg_settings WHERE source IN ('configuration file', 'command line')" \
-	" OR source = 'session' AND reset_val <> boot_val)"
 
 const char *
 mg_entry_value(const char *entry)
@@ -29,17 +23,7 @@ mg_entry_value(const char *entry)
 PGresult *
 mg_donor_settings(PGconn *conn, mg_trouble *trouble)
 {
-	const char *hint = "See the donor's server log.";
-	PGresult   *found = mg_donor_query(conn, "SELECT pg_catalog.to_regproc('mgrepl.configured')",
-									   NULL, hint, trouble);
-	const char *sql;
-
-	if (found == NULL)
-		return NULL;
-	sql = PQgetisnull(found, 0, 0) ? WITH_ENTRIES(CONFIGURED_1_3) :
-		WITH_ENTRIES("mgrepl.configured()");
-	PQclear(found);
-	return mg_donor_query(conn, sql, NULL, hint, trouble);
+	return mg_donor_query(conn, SETTINGS_SQL, NULL, "See the donor's server log.", trouble);
 }
 
 mg_donor_setting

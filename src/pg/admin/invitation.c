@@ -6,9 +6,7 @@
  * by PUBLIC, or pg_dump would fail for ordinary roles.  The verifier is therefore encrypted with
  * the public key of each data node, which also protects it in dumps and on logical subscribers.
  *
- * The stored value is one byte, the token format, followed by one encrypted copy per node.  It
- * never has 32 bytes, which is how a verifier of format 1 is recognized, so version 1.1 of
- * mgrepl.accept_invitation() rejects every proof for it.
+ * The stored value is one byte, the token format, followed by one encrypted copy per node.
  */
 #include "postgres.h"
 

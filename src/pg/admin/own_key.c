@@ -24,7 +24,6 @@
 #include "host/net/credentials.h"
 #include "host/net/curve.h"
 #include "host/os/program.h"
-#include "host/os/statefile.h"
 #include "pg/admin/admission.h"
 #include "pg/admin/own_key.h"
 #include "pg/node/error.h"
@@ -37,7 +36,6 @@
 
 PG_FUNCTION_INFO_V1(mgrepl_next_key);
 
-#define ORIGIN_FILE MG_OWN_KEY_FILE ".origin"	/* the path from which the key was copied */
 #define TAKEN_MS	60000
 #define KNOWN_MS	1500		/* each member looks at the cluster's list once a second */
 #define LOOK_MS		20
@@ -49,42 +47,9 @@ is_missing(const char *path)
 }
 
 static bool
-key_was_copied(void)
-{
-	char		origin[MAXPGPATH];
-	size_t		len;
-
-	return mg_statefile_read(ORIGIN_FILE, origin, sizeof(origin), &len) == MG_OK &&
-		len == strlen(mgrepl_key_file) && memcmp(origin, mgrepl_key_file, len) == 0;
-}
-
-/*
- * Do the settings name DIR.key and DIR.peers, where DIR is or was a data directory?  Any other path
- * is the operator's choice, and may be on a volume that is not mounted yet.
- */
-static bool
-has_legacy_files(void)
-{
-	int			len = (int) strlen(mgrepl_key_file) - (int) strlen(".key");
-	char		version[MAXPGPATH];
-
-	if (len <= 0 || strcmp(mgrepl_key_file + len, ".key") != 0 ||
-		strncmp(mgrepl_key_file, mgrepl_peers_file, len) != 0 || strcmp(mgrepl_peers_file + len, ".peers") != 0)
-		return false;
-	snprintf(version, sizeof(version), "%.*s/PG_VERSION", len, mgrepl_key_file);
-	return access(version, F_OK) == 0 || key_was_copied();
-}
-
-static bool
 key_is_in_data_directory(void)
 {
-	return mgrepl_key_file[0] == '\0' || (is_missing(mgrepl_key_file) && has_legacy_files());
-}
-
-static bool
-peers_file_is_lost(void)
-{
-	return is_missing(mgrepl_peers_file) && has_legacy_files();
+	return mgrepl_key_file[0] == '\0';
 }
 
 const char *
@@ -98,8 +63,7 @@ mgrepl_own_key_path(void)
 const char *
 mgrepl_own_key_peers(void)
 {
-	/* The cluster's list, in the data directory, replaces a lost file. */
-	if (mgrepl_peers_file[0] != '\0' && !peers_file_is_lost())
+	if (mgrepl_peers_file[0] != '\0')
 		return mgrepl_peers_file;
 	return access(MG_OWN_PEERS_FILE, F_OK) == 0 ? MG_OWN_PEERS_FILE : "";
 }
@@ -138,7 +102,7 @@ mgrepl_own_key_provide(void)
 		return true;
 
 	/* Data that has an admission list belongs to a cluster with keys, so its key was lost. */
-	if (mgrepl_key_file[0] != '\0' || access(MGREPL_ADMISSION_FILE, F_OK) == 0)
+	if (access(MGREPL_ADMISSION_FILE, F_OK) == 0)
 		return make_key(MG_OWN_KEY_FILE);
 	if (mg_address_is_loopback(mgrepl_listen_address))
 		return true;
@@ -148,33 +112,19 @@ mgrepl_own_key_provide(void)
 	return clustered || make_key(MG_OWN_KEY_FILE);
 }
 
-/* Another valid key in the file stays, because a rotation writes it first.  A mere copy is updated. */
+/* Another valid key in the file stays, because a rotation writes it first. */
 bool
 mgrepl_own_key_preserve(const uint8_t secret[MG_KEY_BYTES])
 {
 	mg_credentials file;
 	char		reason[MG_REASON_BYTES_MAX];
-	bool		is_current;
+	mg_status	status;
 
-	if (mgrepl_key_file[0] != '\0' && !has_legacy_files())
+	if (!key_is_in_data_directory())
 		return true;
-	if (mgrepl_key_file[0] != '\0' && !key_was_copied() &&
-		mg_statefile_write(ORIGIN_FILE, mgrepl_key_file, strlen(mgrepl_key_file)) != MG_OK)
-		return false;
-	switch (mg_credentials_read_secret(&file, MG_OWN_KEY_FILE, reason))
-	{
-		case MG_OK:
-			is_current = key_is_in_data_directory() || memcmp(file.secret, secret, MG_KEY_BYTES) == 0;
-			explicit_bzero(file.secret, sizeof(file.secret));
-			break;
-		case MG_E_FORMAT:
-			is_current = false;
-			break;
-		default:
-			is_current = !is_missing(MG_OWN_KEY_FILE);
-			break;
-	}
-	if (is_current)
+	status = mg_credentials_read_secret(&file, MG_OWN_KEY_FILE, reason);
+	explicit_bzero(file.secret, sizeof(file.secret));
+	if (status != MG_E_FORMAT && !is_missing(MG_OWN_KEY_FILE))
 		return true;
 	(void) unlink(MG_OWN_KEY_FILE ".new");
 	if (mg_credentials_write_secret(secret, MG_OWN_KEY_FILE ".new") != MG_OK ||
@@ -378,8 +328,6 @@ over_peers_file(const char *peers)
 	char		reason[MG_REASON_BYTES_MAX];
 	char	   *lines = pstrdup(peers);
 
-	if (peers_file_is_lost())
-		return lines;
 	if (mg_credentials_read_lists(&by_hand, mgrepl_peers_file, NULL, reason) != MG_OK)
 		ereport(ERROR,
 				(errcode(ERRCODE_CONFIG_FILE_ERROR),

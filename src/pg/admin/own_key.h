@@ -11,9 +11,6 @@
  * An invitation brings the keys of the others.  They lie beside it: the cluster's own list
  * (pg/admin/admission.h) comes with the data, of which the copy may be older than that list.
  *
- * Up to release 1.5, mgreplctl join wrote DIR.key and DIR.peers beside the data directory.  The
- * node keeps a copy of such a key in the data directory, and uses it when DIR.key is missing.
- *
  * A server on loopback needs no key, and a cluster that has begun without keys goes on so.
  */
 #ifndef MGREPL_OWN_KEY_H

@@ -1,5 +1,4 @@
-# Invitations in a cluster that was created with version 1.1 of the SQL objects and is updated
-# one node at a time.  Tokens of both formats work, and new verifiers are stored encrypted.
+# The formats of invitation tokens, their protocol, and the encryption of stored verifiers.
 
 use strict;
 use warnings;
@@ -16,8 +15,7 @@ append_to_file("$dir/peers", $peers);
 my $c = MgCluster->new(nodes => 2, keys => 0, main => 'postgres', calm => 1,
 	conf => "listen_addresses = '127.0.0.1'\nmgrepl.peers_file = '$dir/peers'\n",
 	node_conf => { map { $_ => "mgrepl.key_file = '$dir/n$_.key'\n" } 1, 2 },
-	setup => q{DROP EXTENSION mgrepl; CREATE EXTENSION mgrepl VERSION '1.1';
-		CREATE ROLE reader LOGIN});
+	setup => 'CREATE ROLE reader LOGIN');
 
 sub invite
 {
@@ -37,26 +35,13 @@ sub redeem
 	return $r->{exit} == 0 && $r->{out} =~ /arbitrator $name$/m ? 'admitted' : $r->{err};
 }
 
-my %old = map { $_ => invite(1, $_) } qw(before after replaced);
-like($old{before}, qr/^mgrepl1:/, 'version 1.1 issues tokens of format 1');
-is(redeem(2, $old{before}, 'before'), 'admitted', '... and accepts them');
-
-# ---- only node 1 is updated ----
-$c->sql(1, 'ALTER EXTENSION mgrepl UPDATE');
-is(redeem(1, $old{after}, 'after'), 'admitted', 'an unused token survives the update');
+my $older = invite(1, 'replaced');
 my %new = map { $_ => invite(1, $_) } qw(replaced quoted sealed);
-like($new{replaced}, qr/^mgrepl2:/, 'an updated node issues tokens of format 2');
-like(redeem(1, $old{replaced}, 'replaced'), qr/invitation token is not valid/, '... which replace older ones');
-like(redeem(2, $new{replaced}, 'replaced'), qr/version 1\.1.*ALTER EXTENSION/s,
-	'a node that is not updated explains why it rejects them');
-
-# ---- both nodes are updated ----
-$c->sql(2, 'ALTER EXTENSION mgrepl UPDATE');
-is(redeem(2, $new{replaced}, 'replaced'), 'admitted', 'any updated member accepts them');
-like(redeem(1, $new{quoted} =~ s/^mgrepl2/mgrepl1/r, 'quoted'), qr/invitation token is not valid/,
-	'the format of a token cannot be downgraded');
-like(redeem(1, $new{quoted} =~ s/^mgrepl2/mgrepl4/r, 'quoted'), qr/does not contain a valid token/,
-	'an unknown format is rejected');
+like(redeem(1, $older, 'replaced'), qr/invitation token is not valid/,
+	'a token replaces an older one for the same name');
+is(redeem(2, $new{replaced}, 'replaced'), 'admitted', 'any member accepts a token');
+like(redeem(1, $new{quoted} =~ s/^mgrepl2/mgrepl$_/r, 'quoted'), qr/does not contain a valid token/,
+	"format $_ is rejected") for 1, 4;
 is(redeem(1, "\xEF\xBB\xBF \"" . ucfirst($new{quoted}) . "\"\r\n", 'quoted'), 'admitted',
 	'quotes, white space and the case of the prefix are ignored');
 
@@ -93,6 +78,6 @@ $c->refuses(2, $accept, '55000', qr/older than its node key/, 'decryption requir
 
 is($c->sql($_, q{SELECT count(*) FROM mgrepl.keys WHERE kind = 'node'}), 2, "node $_ has its keys")
   for $c->all;
-$c->same_content('after the update');
+$c->same_content('after the invitations');
 
 done_testing();
