@@ -36,6 +36,7 @@
 #include "bgworkers/joiner.h"
 #include "bgworkers/worker.h"
 #include "host/os/program.h"
+#include "pg/access/arrival.h"
 #include "pg/admin/verify_piece.h"
 #include "pg/admin/verify_report.h"
 #include "pg/condition/store.h"
@@ -50,6 +51,7 @@
 #include "pg/sst/sst.h"
 #include "pg/sst/swap.h"
 #include "pg/util/guc.h"
+#include "pg/util/names.h"
 #include "pg/util/waits.h"
 #include "sst/session.h"
 
@@ -225,7 +227,7 @@ script_program(mg_program *p, MgSst *sst)
 	mg_program_env(p, "PGHOST=%s", mgrepl_sst_option(sst, "host"));
 	mg_program_env(p, "PGPORT=%s", mgrepl_sst_option(sst, "port"));
 	mg_program_env(p, "PGUSER=%s", mgrepl_sst_option(sst, "user"));
-	mg_program_env(p, "PGDATABASE=%s", mgrepl_database);
+	mg_program_env(p, "PGDATABASE=%s", mgrepl_cluster_database);
 	mg_program_env(p, "PGPASSFILE=%s", mgrepl_sst_option(sst, "passfile"));
 	mg_program_env(p, "PGSSLMODE=%s", mgrepl_sst_option(sst, "sslmode"));
 	mg_program_env(p, "MGREPL_SST_SSLPASSWORD=%s", mgrepl_sst_option(sst, "sslpassword"));
@@ -311,6 +313,7 @@ attempt(MgSst *sst, mg_trouble *trouble)
 		return false;			/* a forced bootstrap during the copy */
 	if (!mgrepl_transfer_no_way_back())
 		mgrepl_sst_check();		/* tells why */
+	mgrepl_arrival_switch_database();
 	if (!mgrepl_xact_status_before_replacement(why, sizeof(why)) ||
 		!mgrepl_swap_ready(t->seeds, keeps_old_data(), why, sizeof(why)))
 	{
@@ -430,6 +433,8 @@ transfer(void)
 			note_trouble(&troubles, hint, donors[i].name, &trouble);
 	}
 	qsort(all, n, sizeof(MgSst), mg_choice_compare);
+	if (n > 0)
+		mgrepl_arrival_complete(all[0].donor.sql_address);
 	for (MgSst *sst = all; sst < all + n; sst++)
 	{
 		memset(&trouble, 0, sizeof(trouble));

@@ -17,6 +17,7 @@
 #include "bgworkers/databases.h"
 #include "bgworkers/workers.h"
 #include "host/os/syscalls.h"
+#include "pg/access/first_node.h"
 #include "pg/capture/hide.h"
 #include "pg/capture/install.h"
 #include "pg/capture/new_uuids.h"
@@ -60,6 +61,7 @@
 #include "pg/submit/sync_wait.h"
 #include "pg/util/acting.h"
 #include "pg/util/guc.h"
+#include "pg/util/names.h"
 
 PG_MODULE_MAGIC;
 
@@ -119,6 +121,7 @@ _PG_init(void)
 	mgrepl_hooks_install_log();
 	mgrepl_drain_define();
 	mgrepl_hba_define();
+	mgrepl_first_node_define();
 	mgrepl_budget_define();
 	mgrepl_map_define();
 	mgrepl_barrier_install();
@@ -126,6 +129,7 @@ _PG_init(void)
 	mgrepl_pause_define();
 	mgrepl_guc_define(mgrepl_guc_override);
 	mgrepl_config_inherit_at_start();
+	mgrepl_names_share();
 	mgrepl_position_make_room();
 
 	/* pg_upgrade has read pg_control before it starts the server: nothing may be applied now. */

@@ -13,6 +13,7 @@
 #include "access/htup_details.h"
 #include "fmgr.h"
 #include "funcapi.h"
+#include "libpq/crypt.h"
 #include "utils/builtins.h"
 
 #include "pg/admin/admission.h"
@@ -22,6 +23,7 @@
 #include "sst/invitation.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_invitation_create);
+PG_FUNCTION_INFO_V1(mgrepl_invitation_password);
 PG_FUNCTION_INFO_V1(mgrepl_invitation_seal);
 
 #define COPY_BYTES	(sizeof(mg_verifier) + MG_BOX_WRAP_BYTES)
@@ -135,6 +137,21 @@ mgrepl_invitation_create(PG_FUNCTION_ARGS)
 	values[1] = PointerGetDatum(make_bytea(id, sizeof(id)));
 	values[2] = PointerGetDatum(encrypt_verifier(&verifier));
 	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(desc), values, nulls)));
+}
+
+/* Returns the SCRAM verifier of the token's login. */
+Datum
+mgrepl_invitation_password(PG_FUNCTION_ARGS)
+{
+	mg_token   *token = palloc(sizeof(mg_token));
+	mg_login	login;
+
+	if (!mg_token_parse(text_to_cstring(PG_GETARG_TEXT_PP(0)), token))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("invalid invitation token")));
+	mg_token_login(token, &login);
+	PG_RETURN_TEXT_P(cstring_to_text(encrypt_password(PASSWORD_TYPE_SCRAM_SHA_256, login.role,
+													  login.password)));
 }
 
 Datum

@@ -9,9 +9,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "catalog/pg_authid.h"
 #include "common/string.h"
 #include "funcapi.h"
 #include "storage/fd.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/tuplestore.h"
@@ -19,13 +21,14 @@
 
 #include "pg/config/hba.h"
 #include "pg/config/hba_record.h"
+#include "sst/login.h"
 #include "sst/settings.h"
 
 #define MARK			MG_HBA_RULE_MARK
 #define HEADING			"# Rules of the cluster. Edits of these lines are undone." MARK "\n"
 #define BLANKS			" \t"
 #define RULES_BYTES_MAX	32768
-#define TRANSFER_ROLES	"+mgrepl_transfer"
+#define TRANSFER_ROLES	"+" MG_TRANSFER_ROLE
 
 PG_FUNCTION_INFO_V1(mgrepl_hba_overlaps);
 
@@ -262,9 +265,9 @@ mgrepl_hba_find_hidden(bool *entirely)
 
 /* ---- the file ---- */
 
-/* Reads the whole file into `all`, and its unmarked lines into `own`.  Returns their numbers. */
+/* Reads the whole file into `all`, and lines without `mark` into `own`.  Returns their numbers. */
 static List *
-read_lines(const char *path, StringInfo all, StringInfo own)
+read_lines(const char *path, const char *mark, StringInfo all, StringInfo own)
 {
 	FILE	   *file = AllocateFile(path, "r");
 	List	   *numbers = NIL;
@@ -277,7 +280,7 @@ read_lines(const char *path, StringInfo all, StringInfo own)
 	for (int number = 1; pg_get_line_buf(file, &line); number++)
 	{
 		appendStringInfoString(all, line.data);
-		if (strstr(line.data, MARK) != NULL)
+		if (strstr(line.data, mark) != NULL)
 			continue;
 		appendStringInfoString(own, line.data);
 		numbers = lappend_int(numbers, number);
@@ -337,14 +340,44 @@ replace_file(const char *path, const char *contents, const List *own_lines)
 	PG_END_TRY();
 }
 
+/* Serializes the writers of the file.  The lock names no existing object. */
+static void
+lock_file(void)
+{
+	LockSharedObject(AuthIdRelationId, InvalidOid, 0, ExclusiveLock);
+}
+
+bool
+mgrepl_hba_put_first(const char *mark, const char *lines)
+{
+	StringInfoData present;
+	StringInfoData own;
+	List	   *own_lines;
+	const char *wanted;
+	bool		differs;
+
+	lock_file();
+	own_lines = read_lines(HbaFileName, mark, &present, &own);
+	wanted = psprintf("%s%s", lines, own.data);
+	for (const char *at = lines; (at = strchr(at, '\n')) != NULL; at++)
+		own_lines = lcons_int(0, own_lines);
+	differs = strcmp(present.data, wanted) != 0;
+	if (differs)
+		replace_file(HbaFileName, wanted, own_lines);
+	UnlockSharedObject(AuthIdRelationId, InvalidOid, 0, ExclusiveLock);
+	return differs;
+}
+
 bool
 mgrepl_hba_install(void)
 {
 	const char *lines = lines_of(configured_rules);
 	StringInfoData present;
 	StringInfoData wanted;
-	List	   *own_lines = read_lines(HbaFileName, &present, &wanted);
+	List	   *own_lines;
 
+	lock_file();
+	own_lines = read_lines(HbaFileName, MARK, &present, &wanted);
 	if (lines[0] != '\0')
 		appendStringInfo(&wanted, "%s" HEADING "%s",
 						 wanted.len > 0 && wanted.data[wanted.len - 1] != '\n' ? "\n" : "", lines);

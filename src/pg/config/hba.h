@@ -24,6 +24,12 @@ extern void mgrepl_hba_validate(const char *rules);
 extern bool mgrepl_hba_install(void);
 
 /*
+ * Replaces the lines that contain `mark` with `lines`, at the top of the file.  Returns true after
+ * a change.  An error leaves the file as it was.  Needs a transaction.
+ */
+extern bool mgrepl_hba_put_first(const char *mark, const char *lines);
+
+/*
  * After mgrepl_hba_install(): describes a rule that has no effect on this node, and sets *entirely.
  * Otherwise it describes the "reject" rules that the node's own lines weaken, or returns NULL.
  */

@@ -30,13 +30,13 @@
 #include "pg/hooks/restored_dump.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
+#include "pg/sst/options.h"
 #include "pg/util/extension.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/ready.h"
-#include "sst/invitation.h"
+#include "sst/login.h"
 #include "sst/settings.h"
 
-#define TRANSFER_ROLE		"mgrepl_transfer"
 
 /* The prefix of all records that are stored as settings of MG_ENTRY_ROLE */
 #define RECORD_PREFIX		"mgrepl_"
@@ -281,11 +281,11 @@ are_roles_replicated(void)
 	return mgrepl_replicate && mgrepl_ddl_server_is_clustered();
 }
 
-/* Returns true if mgrepl.sst_conninfo names this role, and the role has a password. */
+/* Returns true if state transfers log in as this role, and the role has a password. */
 static bool
 has_transfer_password(const char *role)
 {
-	PQconninfoOption *options = PQconninfoParse(mgrepl_sst_conninfo, NULL);
+	PQconninfoOption *options = PQconninfoParse(mgrepl_sst_options(), NULL);
 	bool		is_user = false;
 	const char *reason;
 
@@ -325,7 +325,7 @@ skips_login(const AlterRoleStmt *stmt)
 	const char *role = stmt->role->rolename;
 
 	if (!sets_all_attributes(stmt) ||
-		!(is_named(role, TRANSFER_ROLE) || has_prefix(role, MG_LOGIN_PREFIX) ||
+		!(is_named(role, MG_TRANSFER_ROLE) || has_prefix(role, MG_LOGIN_PREFIX) ||
 		  has_transfer_password(role)) ||
 		!are_roles_replicated())
 		return false;

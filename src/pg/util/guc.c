@@ -31,6 +31,7 @@
 #include "host/os/redact.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "sst/login.h"
 
 #define KEEPALIVE_MS	100
 #define SUSPECT_MS		1000
@@ -563,6 +564,18 @@ define_identity(void)
 							   PGC_SIGHUP, 0, check_databases, NULL, NULL);
 }
 
+/* Shows the options in force, which include the cluster's defaults. */
+static const char *
+show_sst_conninfo(void)
+{
+	static char *options = NULL;
+
+	free(options);
+	options = NULL;
+	options = mg_transfer_options(".", mgrepl_sst_conninfo);
+	return options;
+}
+
 /* A known method, or a program by its path. */
 static bool
 check_sst_method(char **newval, void **extra, GucSource source)
@@ -594,9 +607,9 @@ define_transfer(void)
 							   PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomStringVariable("mgrepl.sst_conninfo",
 							   "libpq options for connections to a donor, such as user, passfile and sslmode.",
-							   "The donor's host and port are used unless they are specified here.",
+							   "The donor's host and port are used unless they are specified here. The login and TLS default to those of the cluster.",
 							   &mgrepl_sst_conninfo, "",
-							   PGC_SIGHUP, GUC_SUPERUSER_ONLY, NULL, NULL, NULL);
+							   PGC_SIGHUP, GUC_SUPERUSER_ONLY, NULL, NULL, show_sst_conninfo);
 	DefineCustomBoolVariable("mgrepl.auto_rebuild",
 							 "Rebuilds this node by a state transfer when its data has diverged from the majority's.",
 							 "The old data is kept in the data directory as pgsql_tmp.mgrepl_kept with a timestamp.",

@@ -1,0 +1,198 @@
+/*
+ * pg/access/certificate.c - see certificate.h.
+ *
+ * The files have PostgreSQL's default names.  So postgresql.auto.conf normally needs only
+ * "ssl = on", and does not override a certificate that is configured later.
+ */
+#include "postgres.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/string.h"
+#include "miscadmin.h"
+#include "storage/fd.h"
+#include "utils/builtins.h"
+
+#include "host/os/program.h"
+#include "pg/access/certificate.h"
+#include "pg/access/secret_file.h"
+#include "pg/config/files.h"
+#include "pg/util/clock.h"
+#include "pg/util/guc.h"
+
+#define CERT_FILE		"server.crt"
+#define KEY_FILE		"server.key"
+#define NEW_PREFIX		"pgsql_tmp.mgrepl_"
+#define OPENSSL_US		INT64CONST(60000000)
+
+/* PEM permits text before the data.  The container's entrypoint also writes the first line. */
+#define FILE_MARK		"Created by mgreplctl for this node.\n"
+#define OWNER_PREFIX	FILE_MARK "Node: "
+
+/* ---- files ---- */
+
+static bool
+is_readable(const char *path)
+{
+	return path[0] != '\0' && access(path, R_OK) == 0;
+}
+
+static bool
+begins_with(const char *path, const char *prefix)
+{
+	const char *contents = is_readable(path) ? mgrepl_secret_file_read(path) : NULL;
+
+	return contents != NULL && strncmp(contents, prefix, strlen(prefix)) == 0;
+}
+
+static char *
+own_heading(void)
+{
+	return psprintf(OWNER_PREFIX "%s\n", mgrepl_node_name);
+}
+
+/* A base backup contains its server's certificate.  Releases before 2.0 did not name the node. */
+static bool
+is_copied(MgCertificateOccasion occasion)
+{
+	return begins_with(CERT_FILE, occasion == MG_CERTIFICATE_NEW_NODE ? FILE_MARK : OWNER_PREFIX) &&
+		!begins_with(CERT_FILE, own_heading());
+}
+
+static void
+require_replaceable(const char *name)
+{
+	struct stat st;
+
+	if (lstat(name, &st) == 0 && !begins_with(name, FILE_MARK))
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_FILE),
+				 errmsg("cannot create a TLS certificate, because \"%s/%s\" exists", DataDir, name),
+				 errhint("Provide both " CERT_FILE " and " KEY_FILE ", or remove that file.")));
+}
+
+static bool
+may_continue(void *end_us)
+{
+	return !QueryCancelPending && !ProcDiePending && mgrepl_now_us() < *(const int64 *) end_us;
+}
+
+/* Channel binding needs a signature algorithm with a named hash, which excludes Ed25519. */
+static void
+run_openssl(void)
+{
+	static const char *const arguments[] = {
+		"req", "-x509", "-sha256", "-nodes", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
+		"-days", "36500", "-subj", "/CN=mgrepl",
+		"-keyout", NEW_PREFIX KEY_FILE, "-out", NEW_PREFIX CERT_FILE
+	};
+	int64		end_us = mgrepl_now_us() + OPENSSL_US;
+	mg_program *program = palloc(sizeof(mg_program));
+	int			code;
+
+	*program = (mg_program) {.path = "openssl",.goes_on = may_continue,.arg = &end_us};
+	for (size_t i = 0; i < lengthof(arguments); i++)
+		mg_program_add(program, "%s", arguments[i]);
+	code = mg_program_run(program);
+	CHECK_FOR_INTERRUPTS();
+	if (code != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_EXTERNAL_ROUTINE_EXCEPTION),
+				 errmsg("could not create a TLS certificate: %s", mg_program_last_line(program)),
+				 errhint("Install the openssl program, or set ssl_cert_file and ssl_key_file.")));
+}
+
+static void
+add_heading(const char *name)
+{
+	mgrepl_secret_file_write(name, psprintf("%s%s", own_heading(), mgrepl_secret_file_read(name)));
+}
+
+/*
+ * The server does not start with a key that does not match the certificate.  So "ssl = on" is
+ * withdrawn first, and the certificate is absent until both files are new.
+ */
+static void
+generate(void)
+{
+	require_replaceable(KEY_FILE);
+	require_replaceable(CERT_FILE);
+	PG_TRY();
+	{
+		run_openssl();
+		add_heading(NEW_PREFIX KEY_FILE);
+		add_heading(NEW_PREFIX CERT_FILE);
+		if (is_readable(CERT_FILE))
+		{
+			mgrepl_config_alter("ssl", NULL);
+			(void) durable_unlink(CERT_FILE, ERROR);
+		}
+		(void) durable_rename(NEW_PREFIX KEY_FILE, KEY_FILE, ERROR);
+		(void) durable_rename(NEW_PREFIX CERT_FILE, CERT_FILE, ERROR);
+	}
+	PG_FINALLY();
+	{
+		(void) unlink(NEW_PREFIX KEY_FILE);
+		(void) unlink(NEW_PREFIX CERT_FILE);
+	}
+	PG_END_TRY();
+	ereport(LOG, (errmsg("mgrepl: created the self-signed TLS certificate \"%s\"", CERT_FILE)));
+}
+
+/* ---- settings ---- */
+
+static bool
+has_ssl(const List *config, bool wanted)
+{
+	const char *value = mgrepl_config_value(config, "ssl");
+	bool		is_on;
+
+	return value != NULL && parse_bool(value, &is_on) && is_on == wanted;
+}
+
+const char *
+mgrepl_certificate_obstacle(MgCertificateOccasion occasion)
+{
+	const List *config = mgrepl_config_read_all();
+	const ConfigVariable *ssl = mgrepl_config_find(config, "ssl");
+
+	if (GetConfigOption("ssl_library", false, false)[0] == '\0')
+		return "this PostgreSQL was built without TLS";
+	if (has_ssl(config, false) &&
+		(occasion == MG_CERTIFICATE_UPKEEP || pg_str_endswith(ssl->filename, PG_AUTOCONF_FILENAME) ||
+		 mgrepl_config_find(mgrepl_config_command_line(), "ssl") != NULL))
+		return "ssl is off";
+	return NULL;
+}
+
+/*
+ * "ssl = on" reaches every copy of the data, even one that lacks postgresql.conf.  So the default
+ * files are created whenever it is added, although a configured certificate takes precedence.
+ */
+bool
+mgrepl_certificate_provide(MgCertificateOccasion occasion)
+{
+	const List *config = mgrepl_config_read_all();
+	const char *cert = mgrepl_config_string(config, "ssl_cert_file");
+	const char *key = mgrepl_config_string(config, "ssl_key_file");
+
+	if (has_ssl(config, true))
+	{
+		bool		uses_default = strcmp(cert, CERT_FILE) == 0 && strcmp(key, KEY_FILE) == 0;
+
+		/* An operator's file may be missing for a moment while it is renewed. */
+		if (!uses_default || !is_copied(occasion))
+			return false;
+	}
+	if (is_copied(occasion) || !is_readable(CERT_FILE) || !is_readable(KEY_FILE))
+		generate();
+	if (!is_readable(cert) || !is_readable(key))
+	{
+		mgrepl_config_alter("ssl_cert_file", CERT_FILE);
+		mgrepl_config_alter("ssl_key_file", KEY_FILE);
+	}
+	if (!has_ssl(mgrepl_config_read_all(), true))
+		mgrepl_config_alter("ssl", "on");
+	return true;
+}

@@ -1,0 +1,28 @@
+/*
+ * pg/access/certificate.h - enables TLS on this server, with a self-signed certificate if it has
+ * none.  Only a certificate that mgrepl has created for another node is ever replaced.
+ */
+#ifndef MGREPL_ACCESS_CERTIFICATE_H
+#define MGREPL_ACCESS_CERTIFICATE_H
+
+#include "postgres.h"
+
+typedef enum MgCertificateOccasion
+{
+	/* The node acts by itself, and respects "ssl = off" in any file. */
+	MG_CERTIFICATE_UPKEEP = 0,
+
+	/* The operator creates a node.  That overrides "ssl = off" in postgresql.conf. */
+	MG_CERTIFICATE_NEW_NODE
+} MgCertificateOccasion;
+
+/* Returns why this server must not or cannot have TLS, or NULL. */
+extern const char *mgrepl_certificate_obstacle(MgCertificateOccasion occasion);
+
+/*
+ * Call this only if there is no obstacle.  Returns true if the server needs a reload.  After an
+ * error or a crash, the server still starts, and the call can be repeated.
+ */
+extern bool mgrepl_certificate_provide(MgCertificateOccasion occasion);
+
+#endif							/* MGREPL_ACCESS_CERTIFICATE_H */
