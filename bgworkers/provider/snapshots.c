@@ -18,6 +18,7 @@
 #include "bgworkers/provider/provider_int.h"
 #include "host/log/home.h"
 #include "host/os/statefile.h"
+#include "pg/condition/new_node.h"
 #include "pg/lock/open_writers.h"
 #include "pg/node/donor.h"
 #include "pg/node/drain.h"
@@ -26,6 +27,7 @@
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
 #include "pg/nontable/sequence.h"
+#include "pg/sst/prepared.h"
 #include "pg/sst/restart.h"
 #include "pg/sst/sst.h"
 #include "pg/sst/swap.h"
@@ -90,11 +92,16 @@ mgrepl_provider_remove_obsolete(void)
  * has just started with it.  A crash in the middle starts it from the same data,
  * and its wish to join lies with the log until it is a member.  Nobody could write
  * since before the data came: clustered, or a transfer, at any moment.
+ *
+ * A server that mgreplctl has prepared joins only at its next start, when the inherited settings
+ * are in effect.
  */
 static void
 snapshot_loaded(void)
 {
 	MgTransfer *t = &mgrepl_shared->transfer;
+	bool		is_prepared = mgrepl_new_node_is_prepared();
+	bool		stops = mgrepl_prepared_stops();
 	mg_gtid		position;
 
 	StartTransactionCommand();
@@ -119,7 +126,8 @@ snapshot_loaded(void)
 	mgrepl_provider_node_renew();
 	snapshot_begins();
 	mgrepl_me.ordered_at = mgrepl_me.snapshot_pause = 0;
-	mgrepl_me.rejoin_at = mgrepl_me.now;
+	mgrepl_new_node_forget_request();
+	mgrepl_me.rejoin_at = is_prepared ? 0 : mgrepl_me.now;
 	if (pg_atomic_read_u32(&t->cancelled) != 0)
 		mgrepl_provider_stay_out();
 	mgrepl_provider_publish_status();
@@ -128,6 +136,8 @@ snapshot_loaded(void)
 	ereport(LOG,
 			(errmsg("mgrepl: snapshot: loaded, this server has the cluster's data at seqno %llu",
 					(unsigned long long) position.seqno)));
+	if (is_prepared)
+		mgrepl_restart_or_stop(stops);
 }
 
 static void
@@ -176,6 +186,7 @@ mgrepl_provider_watch_snapshot(void)
 	MgTransfer *t = &mgrepl_shared->transfer;
 	uint32		adopting;
 
+	mgrepl_new_node_forget_request();
 	watch_joiner_start();
 	if (mgrepl_me.ordered_at == 0)
 	{

@@ -36,7 +36,7 @@ extern mg_status mg_home_settle(const char *dir) MG_MUST_USE;
 /* The member has gone on: the note gets another time than it has in any backup.  Not durable, and a failure is not told. */
 extern void mg_home_touch(const char *dir);
 
-/* A file in a data directory that mgreplctl join has made, until its first start: the donor goes on beside it. */
+/* Until release 1.7, mgreplctl join put this file into its copy, which may not have started yet. */
 #define MG_JOINED_FILE "mgrepl.joined"
 
 /* Data that has been a member's has this file; see pg/identity/last_view.h. */

@@ -7,6 +7,7 @@
 #include "port/pg_bitutils.h"
 
 #include "pg/condition/gate.h"
+#include "pg/condition/new_node.h"
 #include "pg/condition/store.h"
 #include "pg/node/final_error.h"
 
@@ -106,7 +107,8 @@ bool
 mgrepl_session_may(uint32 services)
 {
 	return mgrepl_shared == NULL ||
-		pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_NO ||
+		(pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_NO &&
+		 !mgrepl_new_node_refuses_session()) ||
 		mgrepl_node_may(services);
 }
 

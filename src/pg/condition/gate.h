@@ -20,7 +20,7 @@ mgrepl_node_may(uint32 services)
 	return mgrepl_node_obstacles(services) == 0;
 }
 
-/* The same for a client's session.  Data that belongs to no cluster is always served. */
+/* The same for a client's session.  Data of no cluster is served unless it is being replaced. */
 extern bool mgrepl_session_may(uint32 services);
 
 /* Is this node a member that can become current, so that its work for the cluster will end? */

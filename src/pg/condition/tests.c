@@ -8,6 +8,7 @@
 #include "postmaster/postmaster.h"
 #include "storage/proc.h"
 
+#include "pg/condition/new_node.h"
 #include "pg/condition/tests.h"
 #include "pg/node/damage.h"
 #include "pg/node/order.h"
@@ -33,10 +34,16 @@ mgrepl_test_starting(void)
 	return pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_UNKNOWN;
 }
 
+static bool
+is_without_cluster(void)
+{
+	return mgrepl_node_state() == MG_NODE_OPEN && !mgrepl_test_starting() && !mgrepl_clustered();
+}
+
 bool
 mgrepl_test_standalone(void)
 {
-	return mgrepl_node_state() == MG_NODE_OPEN && !mgrepl_test_starting() && !mgrepl_clustered();
+	return is_without_cluster() && !mgrepl_new_node_waits();
 }
 
 bool
@@ -62,7 +69,8 @@ mgrepl_test_joining(void)
 {
 	MgNodeState state = mgrepl_node_state();
 
-	return state == MG_NODE_PRIMARY || state == MG_NODE_JOINER || state == MG_NODE_JOINED;
+	return state == MG_NODE_PRIMARY || state == MG_NODE_JOINER || state == MG_NODE_JOINED ||
+		(mgrepl_new_node_waits() && is_without_cluster());
 }
 
 bool

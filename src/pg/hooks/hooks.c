@@ -29,6 +29,7 @@
 #include "pg/capture/unlogged_writes.h"
 #include "pg/condition/login_test.h"
 #include "pg/condition/memory.h"
+#include "pg/condition/new_node.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/block_end.h"
 #include "pg/cron/job.h"
@@ -148,6 +149,7 @@ on_client_authentication(Port *port, int status)
 		prev_client_authentication(port, status);
 	if (status == STATUS_OK)
 	{
+		mgrepl_new_node_start_session(port->user_name);
 		mgrepl_drain_start_session(port->user_name);
 		mgrepl_link_reserve_start_session(port);
 		mgrepl_walsender_start_session(port);
@@ -587,6 +589,7 @@ on_emit_log(ErrorData *edata)
 		mgrepl_deadlock_on_message(edata);
 		mgrepl_error_names_on_message(edata);
 		mgrepl_missing_objects_on_message(edata);
+		mgrepl_new_node_on_message(edata);
 		if (mgrepl_login_drops_message(edata) || mgrepl_cancel_forward(edata) ||
 			!mgrepl_bfabort_on_message(edata))
 		{

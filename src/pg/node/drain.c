@@ -82,21 +82,27 @@ mgrepl_is_drained(void)
 	return drain != DRAIN_OFF;
 }
 
+bool
+mgrepl_role_is_administrator(const char *user)
+{
+	Oid			role = get_role_oid(user, true);
+
+	return OidIsValid(role) &&
+		(is_member_of_role(role, ROLE_PG_MONITOR) || has_rolreplication(role) ||
+		 is_member_of_role(role, get_role_oid("mgrepl_admin", true)));
+}
+
 /* libpq tries the next host only for this SQLSTATE, and only before AuthenticationOk. */
 void
 mgrepl_drain_start_session(const char *user)
 {
-	Oid			role;
-
 	if (drain == DRAIN_OFF || (drain == DRAIN_ON && drained_us != 0 &&
 							   (mg_clock_monotonic_us() - drained_us) / 1000 < grace_ms))
 	{
 		is_closable = MyBackendType == B_BACKEND;
 		return;
 	}
-	role = get_role_oid(user, true);
-	if (!is_member_of_role(role, ROLE_PG_MONITOR) && !has_rolreplication(role) &&
-		!(OidIsValid(role) && is_member_of_role(role, get_role_oid("mgrepl_admin", true))))
+	if (!mgrepl_role_is_administrator(user))
 		ereport(FATAL,
 				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
 				 errmsg("this node is drained and does not accept new sessions"),

@@ -11,6 +11,9 @@ extern void mgrepl_drain_define(void);
 
 extern bool mgrepl_is_drained(void);
 
+/* May this role log in to a server that takes no application sessions?  It need not exist. */
+extern bool mgrepl_role_is_administrator(const char *user);
+
 /* After authentication, and before each statement.  Both can end the session. */
 extern void mgrepl_drain_start_session(const char *user);
 extern void mgrepl_drain_before_statement(void);

@@ -7,11 +7,14 @@
  */
 #include "postgres.h"
 
+#include <unistd.h>
+
 #include "storage/lwlock.h"
 #include "utils/timestamp.h"
 
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
+#include "sst/join_request.h"
 
 void
 mgrepl_transfer_init(MgTransfer *transfer)
@@ -20,6 +23,9 @@ mgrepl_transfer_init(MgTransfer *transfer)
 	pg_atomic_init_u32(&transfer->joiner_pid, 0);
 	pg_atomic_init_u32(&transfer->cancelled, 0);
 	pg_atomic_init_u32(&transfer->adopting, 0);
+	pg_atomic_init_u32(&transfer->prepared,
+					   access(MG_JOIN_REQUEST_FILE, F_OK) == 0 ? MG_PREPARED_FOR_FILES : MG_PREPARED_NO);
+	pg_atomic_init_u32(&transfer->join_calls, 0);
 	pg_atomic_init_u64(&transfer->epoch, 0);
 	pg_atomic_init_u64(&transfer->bytes_done, 0);
 	pg_atomic_init_u64(&transfer->bytes_total, 0);

@@ -39,6 +39,14 @@ typedef enum MgAdopting
 	MG_ADOPTING_DONE			/* it is committed; the provider does not act upon it yet */
 } MgAdopting;
 
+/* Has mgreplctl prepared this server, and which method does that select (pg/sst/prepared.h)? */
+typedef enum MgPrepared
+{
+	MG_PREPARED_NO = 0,
+	MG_PREPARED_FOR_FILES,
+	MG_PREPARED_FOR_DUMP
+} MgPrepared;
+
 /* A member that might give its data. */
 typedef struct MgDonor
 {
@@ -54,6 +62,8 @@ typedef struct MgTransfer
 	pg_atomic_uint32 joiner_pid;	/* 0: there is no joiner worker [atomic, written by the joiner] */
 	pg_atomic_uint32 cancelled; /* the provider wants it to end [atomic] */
 	pg_atomic_uint32 adopting;	/* MgAdopting [atomic, written by its backend; DONE -> NO by the provider] */
+	pg_atomic_uint32 prepared;	/* MgPrepared [atomic] */
+	pg_atomic_uint32 join_calls;	/* number of sessions in mgrepl.join() [atomic] */
 	pg_atomic_uint64 epoch;		/* of a dump: pg/sst/sst.h [atomic, written by the joiner] */
 	pg_atomic_uint64 bytes_done;	/* [atomic] */
 	pg_atomic_uint64 bytes_total;	/* 0: not known yet [atomic] */
@@ -64,6 +74,8 @@ typedef struct MgTransfer
 	uint32		n_donors;
 	MgDonor		donors[MG_MEMBERS_MAX];
 	bool		automatic;		/* the node comes back by itself: if it fails, it is tried again */
+	bool		is_unrelated;	/* the old data is not the donor's cluster's; the joiner then owns
+								 * the next two fields */
 	bool		keep_old;		/* the old data may hold what the cluster does not have */
 	char		local_databases[MG_REASON_BYTES_MAX];	/* names, if they are a reason for keep_old */
 	bool		auto_rebuild;	/* a diverged node repairs itself (pg/sst/rebuild.h) */

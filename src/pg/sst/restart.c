@@ -190,12 +190,24 @@ mgrepl_restart_is_unwanted(void)
 	return stop_asked || mgrepl_stop_signals_are_pending();
 }
 
+static void
+request_shutdown(int value)
+{
+	if (sigqueue(PostmasterPid, SIGINT, (union sigval) {.sival_int = value}) != 0)
+		ereport(LOG, (errmsg("mgrepl: could not send a signal to the postmaster: %m"),
+					  errhint("Restart the server to install the new data.")));
+}
+
 void
 mgrepl_restart_request(void)
 {
-	if (sigqueue(PostmasterPid, SIGINT, (union sigval) {.sival_int = SWAP_SIGNAL_VALUE}) != 0)
-		ereport(LOG, (errmsg("mgrepl: could not send a signal to the postmaster: %m"),
-					  errhint("Restart the server to install the new data.")));
+	request_shutdown(SWAP_SIGNAL_VALUE);
+}
+
+void
+mgrepl_restart_or_stop(bool stop)
+{
+	request_shutdown(stop ? 0 : MG_RESTART_SIGNAL_VALUE);
 }
 
 /*

@@ -18,6 +18,9 @@ extern void mgrepl_restart_prepare(void);
  */
 extern void mgrepl_restart_request(void);
 
+/* In a child of the postmaster: a fast shutdown, and unless `stop` is set a restart in place. */
+extern void mgrepl_restart_or_stop(bool stop);
+
 /* Has anybody but mgrepl_restart_request told the server to stop?  Then it must not come back. */
 extern bool mgrepl_restart_is_unwanted(void);
 

@@ -10,6 +10,7 @@
 #include "storage/lmgr.h"
 
 #include "pg/condition/gate.h"
+#include "pg/condition/new_node.h"
 #include "pg/condition/store.h"
 #include "pg/node/error.h"
 #include "pg/node/final_error.h"
@@ -123,11 +124,10 @@ mgrepl_commit_wait_for_outsiders(void)
 void
 mgrepl_commit_check_outside(void)
 {
+	mgrepl_new_node_check_commit();
 	if (!mgrepl_xact()->wrote_outside || !TransactionIdIsValid(GetTopTransactionIdIfAny()))
 		return;
 	lock_founding(ShareLock);
-
-	/* Not while a snapshot is on its way here: that finds what this has left, or replaces it. */
 	if (pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
@@ -167,7 +167,7 @@ mgrepl_raise_behind(void)
 void
 mgrepl_require_readable(void)
 {
-	if (mgrepl_dirty_reads || !mgrepl_clustered())
+	if (mgrepl_dirty_reads || !(mgrepl_clustered() || mgrepl_new_node_refuses_session()))
 		return;
 	mgrepl_node_require(MG_SERVE_READS);
 
