@@ -63,12 +63,6 @@ mgrepl_unaudited_ruledef(PG_FUNCTION_ARGS)
 	return call_unaudited(pg_get_ruledef, fcinfo);
 }
 
-Datum
-mgrepl_unaudited_viewdef(PG_FUNCTION_ARGS)
-{
-	return call_unaudited(pg_get_viewdef, fcinfo);
-}
-
 void
 mgrepl_audit_begin_repetition(void)
 {

@@ -20,9 +20,8 @@
  */
 extern void mgrepl_audit_omit(void);
 
-/* Use these for pg_get_ruledef() and pg_get_viewdef(), which read pg_rewrite with a query. */
+/* Use this for pg_get_ruledef(), which reads pg_rewrite with a query. */
 extern Datum mgrepl_unaudited_ruledef(PG_FUNCTION_ARGS);
-extern Datum mgrepl_unaudited_viewdef(PG_FUNCTION_ARGS);
 
 /*
  * Omits the entry for a retried query, which the first attempt has written.  Call "begin" before

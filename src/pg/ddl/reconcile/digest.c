@@ -4,11 +4,11 @@
  * A replicated statement runs again on every other node, and can have another result there.  So
  * two messages follow each statement:
  *
- * 1. MG_MESSAGE_RESULT describes everything that the statement has changed (result.c).  Members of
- *	  releases before 1.3 skip it, and do not send it.
- * 2. MG_MESSAGE_DEFINITIONS lists the objects with shorter hashes.  An applier uses it to give
- *	  generated names the origin's spelling (names.c).  It decides about a difference only if the
- *	  first message is absent.  Its hashes must stay as older members compute them.
+ * 1. MG_MESSAGE_RESULT describes everything that the statement has changed (result.c), and decides
+ *	  about a difference.  Logs of releases before 1.3 lack it, so their results are not compared.
+ * 2. MG_MESSAGE_DEFINITIONS lists the new objects whose names PostgreSQL can generate.  An applier
+ *	  uses it to give them the origin's names (names.c).  Earlier releases have listed other objects
+ *	  too, which are ignored.
  *
  * In a trial, a difference is an error and refuses the transaction.  At the writeset's seqno it is
  * counted and logged, because an error would remove the node or undo the commit.  Verification then
@@ -26,20 +26,11 @@
 
 #include "access/xact.h"
 #include "catalog/objectaddress.h"
-#include "catalog/pg_attrdef.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_constraint.h"
-#include "catalog/pg_enum.h"
-#include "catalog/pg_proc.h"
-#include "catalog/pg_rewrite.h"
 #include "catalog/pg_statistic_ext.h"
-#include "catalog/pg_trigger.h"
-#include "catalog/pg_type.h"
-#include "executor/executor.h"
 #include "nodes/pg_list.h"
-#include "utils/array.h"
 #include "utils/builtins.h"
-#include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -48,7 +39,6 @@
 #include "utils/snapmgr.h"
 
 #include "core/buf.h"
-#include "pg/capture/install.h"
 #include "pg/catalog/ddl_definition.h"
 #include "pg/ddl/reconcile/changes.h"
 #include "pg/ddl/reconcile/digest.h"
@@ -67,7 +57,7 @@
 #include "pg/writeset/in_trial.h"
 #include "pg/writeset/message_kinds.h"
 
-#define PARTS_MAX		UINT8_MAX
+#define FIRST_ROOM		256		/* of MgTouched.objects */
 
 bool		mgrepl_digest_expects_difference = false;
 
@@ -97,8 +87,8 @@ mgrepl_digest_begin(MgTouched *t)
 	t->rows_travel = false;
 	t->constraints = NIL;
 	t->n = 0;
-	t->room = MG_TOUCHED_ANY;
-	t->objects = palloc(t->room * sizeof(MgTouchedObject));
+	t->room = FIRST_ROOM;
+	t->objects = palloc(t->room * sizeof(ObjectAddress));
 	if (t->outer == NULL)
 		mgrepl_changes_begin();
 	touched = t;
@@ -120,8 +110,8 @@ mgrepl_digest_begin_applied(void)
 {
 	if (applied.objects == NULL)
 	{
-		applied.objects = MemoryContextAlloc(TopMemoryContext, MG_TOUCHED_ANY * sizeof(MgTouchedObject));
-		applied.room = MG_TOUCHED_ANY;
+		applied.objects = MemoryContextAlloc(TopMemoryContext, FIRST_ROOM * sizeof(ObjectAddress));
+		applied.room = FIRST_ROOM;
 	}
 	if (applied_in != MgProcLxid(MyProc))
 		applied.n = 0;
@@ -131,14 +121,6 @@ mgrepl_digest_begin_applied(void)
 	has_result = false;
 	applied_in = MgProcLxid(MyProc);
 	touched = &applied;
-}
-
-/* Of statistics objects the name alone. */
-static bool
-is_compared(Oid class)
-{
-	return class == RelationRelationId || class == ConstraintRelationId || class == TriggerRelationId ||
-		class == ProcedureRelationId || class == TypeRelationId || class == RewriteRelationId || class == StatisticExtRelationId;
 }
 
 static bool
@@ -154,36 +136,29 @@ mgrepl_digest_note(Oid class, Oid object, int subid, bool is_new)
 	if (touched == NULL)
 		return;
 	mgrepl_changes_note(class, object, subid, is_new);
-	if (class == AttrDefaultRelationId)
-		class = RelationRelationId;	/* it names the column */
-	if (!is_compared(class))
+	if (!is_new || subid != 0 || !may_get_name(class))
 		return;
-	if (class == ConstraintRelationId && is_new && touched != &applied)
+	if (class == ConstraintRelationId && touched != &applied)
 	{
 		MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
 
 		touched->constraints = lappend_oid(touched->constraints, object);
 		MemoryContextSwitchTo(caller);
 	}
-	for (int i = 0; i < Min(touched->n, MG_TOUCHED_ANY); i++)
-	{
-		MgTouchedObject *o = &touched->objects[i];
 
-		if (o->address.classId == class && o->address.objectId == object && (o->address.objectSubId == subid || o->is_new))
-		{
-			o->is_new |= is_new && subid == 0;
+	/* A further attempt of an applier can use an OID again.  The search must not be quadratic. */
+	for (int i = 0; i < Min(touched->n, FIRST_ROOM); i++)
+		if (touched->objects[i].classId == class && touched->objects[i].objectId == object)
 			return;
-		}
-	}
-	if (touched->n == MG_TOUCHED_MAX || (touched->n >= MG_TOUCHED_ANY && !(is_new && subid == 0 && may_get_name(class))))
+	if (touched->n == MG_TOUCHED_MAX)
 		return;
 	if (touched->n == touched->room)
 	{
-		touched->objects = repalloc(touched->objects, 2 * touched->room * sizeof(MgTouchedObject));
+		touched->objects = repalloc(touched->objects, 2 * touched->room * sizeof(ObjectAddress));
 		touched->room *= 2;
 	}
-	ObjectAddressSubSet(touched->objects[touched->n].address, class, object, subid);
-	touched->objects[touched->n++].is_new = is_new && subid == 0;
+	ObjectAddressSet(touched->objects[touched->n], class, object);
+	touched->n++;
 }
 
 /* Everything that changes how PostgreSQL words a definition. */
@@ -212,48 +187,24 @@ put_texts(mg_buf *to, List *texts)
 		mg_buf_put_text(to, lfirst(lc));
 }
 
-/* Of this session, of the system, or made by PostgreSQL or this extension under a name with a number in it. */
+/* Returns false for an object that is gone, temporary, or of another kind of relation. */
 static bool
-is_private(const ObjectAddress *object, List *name)
+put_object(mg_buf *to, const ObjectAddress *object)
 {
-	const char *schema = linitial(name);
-
-	return strncmp(schema, "pg_", 3) == 0 ||
-		(object->classId == TriggerRelationId &&
-		 (strncmp(llast(name), MGREPL_CAPTURE_TRIGGER, strlen(MGREPL_CAPTURE_TRIGGER)) == 0 ||
-		  strstr(llast(name), "_ConstraintTrigger_") != NULL));	/* RI, PK, Unique */
-}
-
-static bool
-put_object(mg_buf *to, const MgTouchedObject *o)
-{
-	ObjectAddress whole = o->address;
+	char	   *type = getObjectTypeDescription(object, true);
 	List	   *name = NIL;
 	List	   *args = NIL;
-	char	   *type;
-	char	   *column = NULL;
 
-	if (whole.classId == RelationRelationId)
-	{
-		column = whole.objectSubId > 0 ? get_attname(whole.objectId, whole.objectSubId, true) : NULL;
-		whole.objectSubId = 0;
-		if (get_rel_relkind(whole.objectId) == RELKIND_COMPOSITE_TYPE)
-			ObjectAddressSet(whole, TypeRelationId, get_rel_type_id(whole.objectId));	/* SQL knows it by that name only */
-	}
-	else if (whole.classId == TypeRelationId && OidIsValid(get_typ_typrelid(whole.objectId)))
-		return false;			/* noted as a relation, too */
-
-	/* It may be gone by now. */
-	type = getObjectTypeDescription(&whole, true);
-	if (type == NULL || getObjectIdentityParts(&whole, &name, &args, true) == NULL || name == NIL ||
-		is_private(&whole, name) || list_length(name) > PARTS_MAX || list_length(args) > PARTS_MAX)
+	if (type == NULL || !mgrepl_digest_has_wording(object) ||
+		getObjectIdentityParts(object, &name, &args, true) == NULL || name == NIL ||
+		strncmp(linitial(name), "pg_", strlen("pg_")) == 0)
 		return false;
 	mg_buf_put_text(to, type);
 	put_texts(to, name);
 	put_texts(to, args);
-	mg_buf_put_text(to, column != NULL ? column : "");
-	mg_buf_put_u8(to, o->is_new);
-	mg_buf_put_u64(to, mgrepl_digest_of(&o->address, o->is_new));
+	mg_buf_put_text(to, "");
+	mg_buf_put_u8(to, true);
+	mg_buf_put_u64(to, mgrepl_digest_of(object));
 	return true;
 }
 
@@ -279,11 +230,10 @@ mgrepl_digest_capture(MgTouched *t)
 		PushActiveSnapshot(GetLatestSnapshot());	/* also under REPEATABLE READ: what has just been made */
 		mg_buf_reset(&objects);
 		n = 0;
-		for (int i = 0; i < t->n; i++)
-		{
-			t->objects[i].is_new &= !t->overtaken;	/* an applier forgets what it has made at each comparison */
+
+		/* An applier forgets its new objects at each comparison, also that of a nested statement. */
+		for (int i = 0; i < t->n && !t->overtaken; i++)
 			n += put_object(&objects, &t->objects[i]);
-		}
 		mgrepl_result_capture(t->outer != NULL);
 		PopActiveSnapshot();
 	}
@@ -319,22 +269,6 @@ read_texts(mg_reader *r)
 	return list;
 }
 
-/* As SQL's pg_get_object_address(); ERROR if there is none. */
-static ObjectAddress
-find_object(const MgDefinition *d)
-{
-	Datum		row = OidFunctionCall3(F_PG_GET_OBJECT_ADDRESS, CStringGetTextDatum(d->type),
-									   PointerGetDatum(strlist_to_textarray(d->name)), PointerGetDatum(strlist_to_textarray(d->args)));
-	HeapTupleHeader tuple = DatumGetHeapTupleHeader(row);
-	ObjectAddress object;
-	bool		isnull;
-
-	object.classId = DatumGetObjectId(GetAttributeByNum(tuple, 1, &isnull));
-	object.objectId = DatumGetObjectId(GetAttributeByNum(tuple, 2, &isnull));
-	object.objectSubId = DatumGetInt32(GetAttributeByNum(tuple, 3, &isnull));
-	return object;
-}
-
 static List *
 read_definitions(mg_reader *r, bool *same_version)
 {
@@ -346,17 +280,20 @@ read_definitions(mg_reader *r, bool *same_version)
 	for (int i = 0; i < n && !r->bad; i++)
 	{
 		MgDefinition *d = palloc0(sizeof(MgDefinition));
+		char		column[NAMEDATALEN];
+		bool		is_new;
 
 		mg_read_text(r, d->type, sizeof(d->type));
 		d->name = read_texts(r);
-		d->args = read_texts(r);
-		mg_read_text(r, d->column, sizeof(d->column));
-		d->is_new = mg_read_u8(r) != 0;
+		(void) read_texts(r);
+		mg_read_text(r, column, sizeof(column));
+		is_new = mg_read_u8(r) != 0;
 		d->hash = mg_read_u64(r);
 		d->result = is_by_result ? &result : NULL;
 
 		/* From PostgreSQL 18 on each NOT NULL is one, too. */
-		if (*same_version || strcmp(d->type, "table constraint") != 0)
+		if (is_new && column[0] == '\0' &&
+			(*same_version || strcmp(d->type, "table constraint") != 0))
 			definitions = lappend(definitions, d);
 	}
 	if (!mg_reader_done(r))
@@ -364,67 +301,6 @@ read_definitions(mg_reader *r, bool *same_version)
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("could not decode list of object definitions")));
 	return definitions;
-}
-
-/* Or is it one that was there, under the name that the origin has given to a new one? */
-static bool
-is_made(const ObjectAddress *object)
-{
-	if (!may_get_name(object->classId))
-		return true;
-	for (int i = 0; i < applied.n; i++)
-		if (applied.objects[i].is_new && applied.objects[i].address.classId == object->classId &&
-			applied.objects[i].address.objectId == object->objectId)
-			return true;
-	return applied.n == MG_TOUCHED_MAX;
-}
-
-/* A part of the origin's list. */
-typedef struct Compared
-{
-	List	   *definitions;
-	bool		same_version;
-	int			first;
-} Compared;
-
-static void
-compare_some(void *arg)
-{
-	const Compared *some = arg;
-
-	for (int i = some->first; i < Min(some->first + MG_TOUCHED_ANY, list_length(some->definitions)); i++)
-	{
-		const MgDefinition *d = list_nth(some->definitions, i);
-		ObjectAddress object = find_object(d);
-
-		if (object.classId == TypeRelationId && OidIsValid(get_typ_typrelid(object.objectId)))
-			ObjectAddressSet(object, RelationRelationId, get_typ_typrelid(object.objectId));
-		if (d->column[0] != '\0')
-			object.objectSubId = get_attnum(object.objectId, d->column);
-		if ((d->is_new && !is_made(&object)) || (some->same_version && mgrepl_digest_of(&object, d->is_new) != d->hash))
-			ereport(ERROR,
-					(errcode(ERRCODE_INVALID_OBJECT_DEFINITION),
-					 errmsg("%s has a different definition on this node", getObjectDescription(&object, false))));
-	}
-}
-
-/* The locks of each part are given back before the next one. */
-static void
-compare(List *definitions, bool same_version)
-{
-	for (int first = 0; first < list_length(definitions); first += MG_TOUCHED_ANY)
-	{
-		Compared	some = {definitions, same_version, first};
-		ErrorData  *error = NULL;
-
-		/* The caller's subtransaction releases those of the last part. */
-		if (first + MG_TOUCHED_ANY >= list_length(definitions))
-			compare_some(&some);
-		else
-			error = mgrepl_try_to_look(compare_some, &some);
-		if (error != NULL)
-			mgrepl_rethrow(error);
-	}
 }
 
 static void
@@ -463,11 +339,20 @@ compare_result(List *definitions, bool same_version)
 	mgrepl_result_compare(result);
 }
 
+static void
+compare_names(List *definitions, bool same_version)
+{
+	if (mgrepl_ddl_names_differ(&applied, definitions, same_version))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_OBJECT_DEFINITION),
+				 errmsg("a new object has a different name on this node")));
+}
+
 /* The usual case needs one subtransaction, whose cost grows with the size of the transaction. */
 static void
 compare_both(List *definitions, bool same_version)
 {
-	compare(definitions, same_version);
+	compare_names(definitions, same_version);
 	mgrepl_result_compare(result);
 }
 
@@ -505,6 +390,7 @@ void
 mgrepl_digest_compare(const mg_reader *r)
 {
 	bool		is_nested = has_result && mgrepl_result_is_nested(result);
+	bool		is_compared = has_result && !is_nested;
 	bool		must_agree = mgrepl_is_damaged() && !mgrepl_digest_expects_difference;
 	ErrorData  *error;
 
@@ -519,11 +405,12 @@ mgrepl_digest_compare(const mg_reader *r)
 		mgrepl_changes_end();
 		is_recording = false;
 	}
-	error = try_with(is_by_result && !is_nested ? compare_both : compare, *r);
-	if (error != NULL && try_with(take_names, *r) == NULL && !is_by_result)
-		error = try_with(compare, *r);
-	if (error != NULL && is_by_result)
-		error = is_nested ? NULL : try_with(compare_result, *r);
+	error = try_with(is_compared ? compare_both : compare_names, *r);
+	if (error != NULL)
+	{
+		(void) try_with(take_names, *r);
+		error = is_compared ? try_with(compare_result, *r) : NULL;
+	}
 	applied.n = 0;
 	require_comparable(*r);
 	if (error == NULL)

@@ -11,18 +11,8 @@
 
 #include "core/buf.h"
 
-/*
- * Limits of MG_MESSAGE_DEFINITIONS.  Beyond MG_TOUCHED_ANY objects, it lists only new ones whose
- * names PostgreSQL may generate.
- */
-#define MG_TOUCHED_ANY	256
+/* MG_MESSAGE_DEFINITIONS lists at most this many objects. */
 #define MG_TOUCHED_MAX	UINT16_MAX
-
-typedef struct MgTouchedObject
-{
-	ObjectAddress address;
-	bool		is_new;			/* all of its definition counts, not only what was altered */
-} MgTouchedObject;
 
 typedef struct MgTouched
 {
@@ -35,7 +25,7 @@ typedef struct MgTouched
 	List	   *constraints;
 	int			n;
 	int			room;
-	MgTouchedObject *objects;
+	ObjectAddress *objects;		/* the new ones whose names PostgreSQL can generate */
 } MgTouched;
 
 /* Around a statement; end() also after an error, and after capture() again without harm. */

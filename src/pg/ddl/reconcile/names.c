@@ -47,13 +47,13 @@ typedef struct Pair
 
 /* Its name as getObjectIdentityParts says it; NIL: it is gone. */
 static List *
-name_of(const MgTouchedObject *o, char **type)
+name_of(const ObjectAddress *o, char **type)
 {
 	List	   *name = NIL;
 	List	   *args = NIL;
 
-	*type = getObjectTypeDescription(&o->address, true);
-	if (*type == NULL || getObjectIdentityParts(&o->address, &name, &args, true) == NULL)
+	*type = getObjectTypeDescription(o, true);
+	if (*type == NULL || getObjectIdentityParts(o, &name, &args, true) == NULL)
 		return NIL;
 	return name;
 }
@@ -85,17 +85,17 @@ candidates_of(const MgTouched *made, Oid class, bool same_version)
 
 	for (int i = 0; i < made->n; i++)
 	{
-		const MgTouchedObject *o = &made->objects[i];
+		const ObjectAddress *o = &made->objects[i];
 		Candidate  *one;
 
-		if (!o->is_new || o->address.classId != class)
+		if (o->classId != class || !mgrepl_digest_has_wording(o))
 			continue;
 		one = palloc(sizeof(Candidate));
-		one->object = o->address;
+		one->object = *o;
 		if ((one->name = name_of(o, &one->type)) == NIL)
 			continue;
 		if (same_version)
-			mgrepl_digest_word(&one->wording, &one->object, true);
+			mgrepl_digest_word(&one->wording, &one->object);
 		candidates = lappend(candidates, one);
 	}
 	return candidates;
@@ -139,7 +139,7 @@ find_pairs(const MgTouched *made, Oid class, List *definitions, bool same_versio
 			const MgDefinition *wanted = lfirst(lc);
 			const Candidate *found;
 
-			if (!wanted->is_new || wanted->column[0] != '\0' || (found = take_fitting(&candidates, wanted, by_name, same_version)) == NULL)
+			if ((found = take_fitting(&candidates, wanted, by_name, same_version)) == NULL)
 				continue;
 			definitions = foreach_delete_current(definitions, lc);
 			if (!by_name)
@@ -212,6 +212,17 @@ take_names_of(Oid class, const MgTouched *made, List *definitions, bool same_ver
 			(void) mgrepl_ddl_drop_own_index(llast(pair->wanted->name), get_rel_namespace(relid));
 		rename_object(&pair->object, llast(pair->wanted->name));
 	}
+}
+
+bool
+mgrepl_ddl_names_differ(const MgTouched *made, List *definitions, bool same_version)
+{
+	const Oid	classes[] = {ConstraintRelationId, RelationRelationId, StatisticExtRelationId};
+
+	for (size_t i = 0; i < lengthof(classes); i++)
+		if (find_pairs(made, classes[i], list_copy(definitions), same_version) != NIL)
+			return true;
+	return false;
 }
 
 void

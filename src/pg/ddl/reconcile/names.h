@@ -10,14 +10,11 @@
 
 #include "pg/ddl/reconcile/digest.h"
 
-/* An object as its origin describes it: see pg/ddl/reconcile/digest.c. */
+/* A new object as its origin describes it: see pg/ddl/reconcile/digest.c. */
 typedef struct MgDefinition
 {
 	char		type[NAMEDATALEN];
 	List	   *name;			/* of char * */
-	List	   *args;
-	char		column[NAMEDATALEN];
-	bool		is_new;
 	uint64		hash;
 	const mg_reader *result;	/* the statement's MG_MESSAGE_RESULT, or NULL */
 } MgDefinition;
@@ -27,5 +24,8 @@ typedef struct MgDefinition
  * !same_version hashes say nothing.
  */
 extern void mgrepl_ddl_take_names(const MgTouched *made, List *definitions, bool same_version);
+
+/* Returns true if that function would rename an object. */
+extern bool mgrepl_ddl_names_differ(const MgTouched *made, List *definitions, bool same_version);
 
 #endif							/* MGREPL_DDL_RECONCILE_NAMES_H */
