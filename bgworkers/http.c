@@ -156,14 +156,10 @@ reply_health(struct MHD_Connection *connection, bool writes)
 static enum MHD_Result
 reply_metrics(struct MHD_Connection *connection)
 {
-	const char *legacy = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "legacy");
-	bool		with_legacy = true;
 	StringInfoData text;
 
-	if (legacy != NULL && !parse_bool(legacy, &with_legacy))
-		return reply_text(connection, MHD_HTTP_BAD_REQUEST, "parameter \"legacy\" must be on or off\n");
 	initStringInfo(&text);
-	mgrepl_metrics_write(&text, with_legacy);
+	mgrepl_metrics_write(&text);
 	return reply(connection, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", text.data, (size_t) text.len);
 }
 

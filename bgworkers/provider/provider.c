@@ -860,12 +860,9 @@ mgrepl_workers_register(void)
 	mgrepl_config_need_workers(for_databases);
 	if (max_worker_processes < workers)
 		mgrepl_guc_override("max_worker_processes", workers);
-	mgrepl_appliers_with_extras =
-		mgrepl_appliers == 0 ? MG_APPLIERS_AUTO_MAX : Min(mgrepl_appliers, MG_MONITOR_POOL);
+	mgrepl_appliers_with_extras = mgrepl_appliers == 0 ? MG_APPLIERS_AUTO_MAX : mgrepl_appliers;
 	if (mgrepl_appliers == 0)
 		mgrepl_guc_override("mgrepl.appliers", Min(mg_cpus_available(), MG_APPLIERS_AUTO_MAX));
-	else if (mgrepl_appliers > MG_MONITOR_POOL)	/* release 1.0 started up to 32 */
-		mgrepl_guc_override("mgrepl.appliers", MG_MONITOR_POOL);
 	mgrepl_worker_register("mgrepl provider", "mgrepl provider", "mgrepl_provider_main", true, 1, (Datum) 0);
 	mgrepl_resolver_register();
 	mgrepl_notifier_register();

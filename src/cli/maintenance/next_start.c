@@ -14,11 +14,16 @@
 bool
 cli_next_start_check_files(PGconn *conn)
 {
-	/* pg_file_settings also reports a valid value that needs a restart as an error. */
+	/*
+	 * pg_file_settings also reports a valid value that needs a restart as an error.  A setting that
+	 * mgrepl has removed, or a number outside its range, causes only a warning at the start.
+	 */
 	const char *sql = "SELECT format('the server would not start: %s, line %s: %s', f, n, e),"
 		" 'Correct the file. Nothing was changed.' FROM (SELECT sourcefile, sourceline, error"
 		" FROM pg_file_settings f WHERE NOT EXISTS (SELECT FROM pg_settings s"
 		" WHERE s.name = lower(f.name) AND pending_restart) AND sourcefile IS NOT NULL"
+		" AND NOT coalesce(f.name ~* '^mgrepl[.]' AND NOT EXISTS (SELECT FROM pg_settings s"
+		" WHERE s.name = lower(f.name) AND (vartype <> 'integer' OR f.setting !~ '^[0-9]+$')), false)"
 		" UNION ALL SELECT coalesce(to_jsonb(r) ->> 'file_name', current_setting('hba_file')),"
 		" line_number, error FROM pg_hba_file_rules r WHERE type IS NULL) x (f, n, e)"
 		" WHERE e IS NOT NULL";

@@ -85,7 +85,7 @@ in_seconds(const char *description)
 }
 
 static void
-put_counters(StringInfo to, bool legacy)
+put_counters(StringInfo to)
 {
 	static const struct
 	{
@@ -107,7 +107,7 @@ put_counters(StringInfo to, bool legacy)
 
 		if (is_time)
 			put_counter(to, psprintf("%.*s_seconds", stem, name), gauge, seconds_text(value), in_seconds(counters[i].description));
-		if (!is_time || legacy)
+		else
 			put_counter(to, name, gauge, psprintf(UINT64_FORMAT, value), counters[i].description);
 	}
 }
@@ -168,29 +168,25 @@ put_member(StringInfo to, const char *metric, const MgMemberInfo *m, uint64 valu
 }
 
 static void
-put_member_time(StringInfo to, const char *metric, const MgMemberInfo *m, int64 ms, bool seconds)
+put_member_time(StringInfo to, const char *metric, const MgMemberInfo *m, int64 ms)
 {
 	begin_member(to, metric, m);
-	if (seconds)
-		appendStringInfo(to, "} %s\n", seconds_text((uint64) Max(ms, 0) * 1000));
-	else
-		appendStringInfo(to, "} " INT64_FORMAT "\n", Max(ms, 0));
+	appendStringInfo(to, "} %s\n", seconds_text((uint64) Max(ms, 0) * 1000));
 }
 
 static void
-put_member_times(StringInfo to, const MgMemberHealth *rows, int n, bool seconds)
+put_member_times(StringInfo to, const MgMemberHealth *rows, int n)
 {
-	const char *unit = seconds ? "seconds" : "milliseconds";
-	const char *behind = seconds ? "mgrepl_member_behind_seconds" : "mgrepl_member_behind_ms";
-	const char *silent = seconds ? "mgrepl_member_silent_seconds" : "mgrepl_member_silent_ms";
+	const char *behind = "mgrepl_member_behind_seconds";
+	const char *silent = "mgrepl_member_silent_seconds";
 
-	begin_metric(to, behind, "gauge", psprintf("%s since the first writeset that the member has not committed was ordered", unit));
+	begin_metric(to, behind, "gauge", "seconds since the first writeset that the member has not committed was ordered");
 	for (int i = 0; i < n; i++)
 		if (rows[i].member.role != MG_ROLE_ARBITRATOR)
-			put_member_time(to, behind, &rows[i].member, rows[i].member.lag_ms, seconds);
-	begin_metric(to, silent, "gauge", psprintf("%s since the last message from the member", unit));
+			put_member_time(to, behind, &rows[i].member, rows[i].member.lag_ms);
+	begin_metric(to, silent, "gauge", "seconds since the last message from the member");
 	for (int i = 0; i < n; i++)
-		put_member_time(to, silent, &rows[i].member, rows[i].member.silent_ms, seconds);
+		put_member_time(to, silent, &rows[i].member, rows[i].member.silent_ms);
 }
 
 static void
@@ -207,7 +203,7 @@ put_conditions(StringInfo to, const MgMemberHealth *rows, int n)
 }
 
 static void
-put_members(StringInfo to, bool legacy)
+put_members(StringInfo to)
 {
 	int			n_known;
 	MgMemberHealth *rows = mgrepl_health_members(&n_known);
@@ -229,9 +225,7 @@ put_members(StringInfo to, bool legacy)
 	for (int i = 0; i < n; i++)
 		if (rows[i].member.space.room != MG_SPACE_ANY)
 			put_member(to, "mgrepl_member_disk_room_bytes", &rows[i].member, Max(rows[i].member.space.room, 0));
-	put_member_times(to, rows, n, true);
-	if (legacy)
-		put_member_times(to, rows, n, false);
+	put_member_times(to, rows, n);
 	begin_metric(to, "mgrepl_member_is_leader", "gauge", "1 for the member that orders the writesets");
 	for (int i = 0; i < n; i++)
 		put_member(to, "mgrepl_member_is_leader", &rows[i].member, rows[i].member.leader);
@@ -373,7 +367,7 @@ put_group_members(StringInfo to, const char *metric, bool only_usable, const cha
 }
 
 void
-mgrepl_metrics_write(StringInfo to, bool legacy)
+mgrepl_metrics_write(StringInfo to)
 {
 	uint64		committed = mgrepl_order_committed();
 	uint64		delivered = mgrepl_order_published();
@@ -387,7 +381,7 @@ mgrepl_metrics_write(StringInfo to, bool legacy)
 	put_gauge(to, "mgrepl_damaged", mgrepl_is_damaged(), "1 if this node has found its data files to be damaged");
 	put_gauge(to, "mgrepl_committed_seqno", committed, "seqno up to which all writesets are committed on this node");
 	put_gauge(to, "mgrepl_queue", delivered - Min(delivered, committed), "writesets that are ordered but not yet committed on this node");
-	put_members(to, legacy);
+	put_members(to);
 	put_transfer(to);
 	put_backup_chain(to);
 	put_verification(to);
@@ -399,5 +393,5 @@ mgrepl_metrics_write(StringInfo to, bool legacy)
 	put_slots(to, "mgrepl_slot_retained_bytes", mgrepl_local_slot_retained_bytes,
 			  "WAL that this node keeps for the slot");
 	put_slots(to, "mgrepl_slot_lost", slot_is_lost, "1 for a logical slot whose WAL was removed");
-	put_counters(to, legacy);
+	put_counters(to);
 }

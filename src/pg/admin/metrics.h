@@ -17,10 +17,7 @@ extern MgConditionSet mgrepl_metrics_obstacles(bool writes);
 /* The node's state, followed by a fixed text if the state does not explain a refusal. */
 extern const char *mgrepl_metrics_health_text(MgConditionSet obstacles);
 
-/*
- * The counters of mgrepl.status and the members, in Prometheus's text format.  With "legacy",
- * times also appear in milliseconds or microseconds, under the names of release 1.2.
- */
-extern void mgrepl_metrics_write(StringInfo to, bool legacy);
+/* The counters of mgrepl.status and the members, in Prometheus's text format. */
+extern void mgrepl_metrics_write(StringInfo to);
 
 #endif							/* MGREPL_METRICS_H */

@@ -20,8 +20,6 @@
 	  "single statements that were submitted without a wait for current data") \
 	X(SHORTCUT_UNLOCKED_STATEMENT, "shortcut_unlocked_statement", \
 	  "single statements that were submitted without row locks") \
-	X(SHORTCUT_WRITE_BY_KEY, "shortcut_write_by_key", \
-	  "always 0; retained for compatibility") \
 	X(SHORTCUT_PARTNER_COMMIT, "shortcut_partner_commit", \
 	  "local commits that involved only a majority at once (mgrepl.batch_interval)") \
 	X(SHORTCUT_WEAK_TABLE_LOCK, "shortcut_weak_table_lock", \
@@ -63,7 +61,6 @@
 	X(APPLIED, "applied", "writesets of other nodes applied on this node") \
 	X(APPLIED_AHEAD, "applied_ahead", "expensive or confirmed writesets that were pre-applied before they had a seqno") \
 	X(LONG_APPLIES, "long_applies", "writesets that took more than a second to apply in commit order, while queries waited") \
-	X(APPLIED_STREAMED, "applied_streamed", "always 0; kept for compatibility with release 1.3") \
 	X(APPLY_GROUPS, "apply_groups", "local transactions in which writesets of other nodes were applied") \
 	X(APPLY_RETRIES, "apply_retries", "groups of writesets that were rolled back and applied again") \
 	X(APPLY_CACHE_RESETS, "apply_cache_resets", "times that an applier emptied its caches (mgrepl.applier_cache_tables)") \

@@ -101,7 +101,6 @@ bool		mgrepl_monotonic_sequences = true;
 int			mgrepl_durability = MG_DURABILITY_MAJORITY;
 int			mgrepl_transport = MG_TRANSPORT_ZEROMQ;
 bool		mgrepl_log_conflicts = false;
-static bool unused_streaming = true;
 int			mgrepl_osu_method = MG_OSU_TOI;
 bool		mgrepl_replicate = true;
 LocalTransactionId mgrepl_replicate_changed_in = InvalidLocalTransactionId;
@@ -647,8 +646,8 @@ define_resources(void)
 							PGC_POSTMASTER, GUC_UNIT_KB, NULL, NULL, NULL);
 	DefineCustomIntVariable("mgrepl.appliers",
 							"Number of processes that apply the writesets of other nodes.",
-							"0 starts one for each processor core, and more while page reads are slow, up to 16 in all. At most 28 are started.",
-							&mgrepl_appliers, 0, 0, 32,
+							"0 starts one for each processor core, and more while page reads are slow, up to 16 in all.",
+							&mgrepl_appliers, 0, 0, MG_MONITOR_POOL,
 							PGC_POSTMASTER, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("mgrepl.applier_cache_tables",
 							"Number of tables that each applier keeps in its caches.",
@@ -816,11 +815,6 @@ define_cluster(void)
 							 "If off, conflicts are only reported to the client (SQLSTATE 40001) and counted in mgrepl.status.",
 							 &mgrepl_log_conflicts, false,
 							 PGC_SUSET, 0, NULL, NULL, NULL);
-	DefineCustomBoolVariable("mgrepl.streaming",
-							 "Has no effect; accepted for compatibility with release 1.3.",
-							 NULL,
-							 &unused_streaming, true,
-							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomBoolVariable("mgrepl.slot_home",
 							 "Keeps the ordinary logical replication slots of a database on one node.",
 							 "Without this, a consumer that changes nodes misses transactions.",
