@@ -70,12 +70,8 @@ static const char is_done_sql[] = WITH_NAMES
 " AND NOT EXISTS (SELECT FROM pg_database WHERE " IS_LEFTOVER("datname") ")";
 
 static const char server_checks_sql[] =
-"SELECT problem, hint FROM (VALUES"
-" (current_setting('is_superuser') = 'off', 'add-database requires a superuser',"
-"  'Specify one with --username.'),"
-" (to_regclass('mgrepl.databases') IS NULL, 'the main database lacks mgrepl 1.3 or later',"
-"  'After an upgrade, run ALTER EXTENSION mgrepl UPDATE there.')"
-") v (applies, problem, hint) WHERE applies";
+"SELECT 'add-database requires a superuser', 'Specify one with --username.'"
+" WHERE current_setting('is_superuser') = 'off'";
 
 static const char database_checks_sql[] = WITH_NAMES
 "SELECT format(problem, n.name, n.old), hint FROM n LEFT JOIN s ON true, LATERAL (VALUES"
@@ -351,7 +347,7 @@ add(plan *p)
 {
 	if (!cli_execute(p->conn, "SET search_path = pg_catalog") ||
 		!cli_no_problem(cli_query(p->conn, server_checks_sql, 0, NULL)) ||
-		!prepare_session(p) ||
+		!cli_check_extension(p->conn) || !prepare_session(p) ||
 		!cli_value(p->conn, "SHOW mgrepl.node_name", NULL, p->node, sizeof(p->node)) ||
 		!cli_value(p->conn, old_name_sql, p->name, p->old, sizeof(p->old)) ||
 		!cli_value(p->conn, temporary_name_sql, p->name, p->temporary, sizeof(p->temporary)))

@@ -170,8 +170,8 @@ extern bool cli_no_problem(PGresult *problems);
 /* One value, copied; false: no row, NULL, or the query failed (said). */
 extern bool cli_value(PGconn *conn, const char *sql, const char *parameter, char *to, size_t cap);
 
-/* Do the server's SQL objects include mgrepl.member_health and mgrepl.check_donors()? */
-extern bool cli_has_health(PGconn *conn);
+/* Returns false if the database has outdated SQL objects (sst/sql_version.h), and reports that. */
+extern bool cli_check_extension(PGconn *conn);
 
 /* ---- programs ---- */
 

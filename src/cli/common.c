@@ -12,6 +12,7 @@
 #include "host/os/redact.h"
 #include "sst/donor.h"
 #include "sst/session.h"
+#include "sst/sql_version.h"
 
 #define CONNECT_TIMEOUT_S "10"
 #define OPTIONS_MAX		64			/* of libpq */
@@ -402,15 +403,35 @@ cli_connect_database(PGconn *first, const char *database, const char *applicatio
 	return NULL;
 }
 
+#define EXTENSION_VERSION_SQL \
+	"SELECT extversion, pg_catalog.current_database() FROM pg_catalog.pg_extension" \
+	" WHERE extname OPERATOR(pg_catalog.=) 'mgrepl'"
+
 static bool
 has_current_extension(PGconn *conn)
 {
-	PGresult   *result = cli_exec(conn, "SELECT FROM pg_catalog.pg_extension WHERE extname OPERATOR(pg_catalog.=) 'mgrepl'"
-								" AND extversion OPERATOR(pg_catalog.=) '" MGREPL_VERSION "'");
-	bool		found = PQntuples(result) == 1;
+	PGresult   *result = cli_exec(conn, EXTENSION_VERSION_SQL);
+	bool		found = PQntuples(result) == 1 && strcmp(PQgetvalue(result, 0, 0), MGREPL_VERSION) == 0;
 
 	PQclear(result);
 	return found;
+}
+
+/* Without the extension, the caller's next query fails with a better hint. */
+bool
+cli_check_extension(PGconn *conn)
+{
+	PGresult   *row = cli_query(conn, EXTENSION_VERSION_SQL, 0, NULL);
+	bool		good = row != NULL;
+
+	if (PQntuples(row) == 1 && strverscmp(PQgetvalue(row, 0, 0), MG_SQL_OLDEST) < 0)
+	{
+		cli_error(MG_SQL_OUTDATED, PQgetvalue(row, 0, 1));
+		cli_hint(MG_SQL_OUTDATED_HINT, PQgetvalue(row, 0, 1));
+		good = false;
+	}
+	PQclear(row);
+	return good;
 }
 
 /* For an error that the server has no hint for: rights, and objects of mgrepl that are not in this database. */

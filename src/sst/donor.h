@@ -112,7 +112,7 @@ extern bool mg_donor_ask(PGconn *conn, const char *joiner, const char *hint, mg_
 
 /*
  * Gets the same description, except for the GTID, and makes it no donor.  With `must_serve`, it
- * must be willing to donate now.  The SQL objects of release 1.6 fail with SQLSTATE 42883.
+ * must be willing to donate now.
  */
 extern bool mg_donor_describe(PGconn *conn, bool must_serve, mg_donation *donation, mg_trouble *trouble);
 

@@ -706,6 +706,8 @@ connect_all(PGconn *first)
 			cli_hint("Every node must be reachable at its mgrepl.sql_address, with the same user and password.");
 			code = CLI_NO_SERVER;
 		}
+		else if (!cli_check_extension(nodes[i].conn))
+			code = CLI_REFUSED;
 	}
 	PQclear(members);
 	return code;
@@ -1125,18 +1127,12 @@ check_argument(const char *argument, bool repairs, int code)
 	return note(argument, CLI_FAILED, code);
 }
 
-#define MAIN_DATABASE_ROW "SELECT 0::pg_catalog.oid, d::text, pg_catalog.quote_ident(d) FROM pg_catalog.current_database() d"
-
-/* SQL objects before 1.3 know only the main database. */
 static bool
 list_databases(void)
 {
-	char		has_others[2];
-
-	if (cli_value(nodes[0].conn, "SELECT pg_catalog.to_regproc('mgrepl.other_databases') IS NOT NULL", NULL, has_others, sizeof(has_others)))
-		databases = cli_query(nodes[0].conn, has_others[0] == 'f' ? MAIN_DATABASE_ROW :
-							  "SELECT * FROM (" MAIN_DATABASE_ROW " UNION ALL SELECT oid, name, pg_catalog.quote_ident(name) FROM mgrepl.other_databases())"
-							  " d (oid, name) ORDER BY oid <> 0, name COLLATE \"C\"", 0, NULL);
+	databases = cli_query(nodes[0].conn, "SELECT * FROM (SELECT 0::pg_catalog.oid, d::text, pg_catalog.quote_ident(d) FROM pg_catalog.current_database() d"
+						  " UNION ALL SELECT oid, name, pg_catalog.quote_ident(name) FROM mgrepl.other_databases())"
+						  " d (oid, name) ORDER BY oid <> 0, name COLLATE \"C\"", 0, NULL);
 	return databases != NULL;
 }
 

@@ -3,8 +3,8 @@
  *
  * The nodes report most of it themselves, in mgrepl.conditions and mgrepl.advice.  This
  * program also tests whether their addresses are reachable, and has each node make the checks of a
- * state transfer.  It compares type OIDs itself, so that this works with the SQL objects of release
- * 1.3 too.  The commands that follow from the conditions come last, as one plan (plan.h).
+ * state transfer.  It compares type OIDs itself.  The commands that follow from the conditions come
+ * last, as one plan (plan.h).
  */
 #include "cli/command.h"
 
@@ -125,21 +125,10 @@ static const char conditions_sql[] =
 " pg_catalog.concat(finding, ' in database ' || pg_catalog.quote_ident(database), ': ' || detail),"
 " why || ' (condition ' || condition || ')', remedy, is_fault FROM mgrepl.conditions";
 
-/* The SQL objects of earlier releases lack that view, and show only the state. */
-static const char state_sql[] =
-"SELECT node_name, pg_catalog.concat('it is ', node_state, ': ' || node_state_reason),"
-" 'it serves no clients of the cluster', 'See the hint in its server log.', true"
-" FROM mgrepl.stat_node WHERE node_state NOT IN ('SYNCED', 'DONOR')";
-
-static const char member_health_sql[] =
-"SELECT name, 'it is ' || condition, 'the cluster tolerates fewer failures without it',"
-" 'Start that node, or run mgreplctl status on it.', true"
-" FROM mgrepl.member_health WHERE condition <> 'ok'";
-
 static bool
-tell_conditions(PGconn *conn, const char *sql)
+tell_conditions(PGconn *conn)
 {
-	PGresult   *rows = cli_query(conn, sql, 0, NULL);
+	PGresult   *rows = cli_query(conn, conditions_sql, 0, NULL);
 
 	for (int i = 0; i < PQntuples(rows); i++)
 	{
@@ -184,25 +173,15 @@ check_next_starts(PGconn *conn)
  * A server that belongs to no cluster gives its own.
  */
 static bool
-tell_nodes(PGconn *conn, bool has_health, bool *has_conditions, bool *out)
+tell_nodes(PGconn *conn, bool *out)
 {
-	if (!test(conn, "SELECT pg_catalog.to_regclass('mgrepl.conditions') IS NOT NULL", has_conditions))
-		return false;
-	if (*has_conditions)
-	{
-		check_next_starts(conn);
-		return tell_conditions(conn, conditions_sql) &&
-			test(conn, "SELECT EXISTS (SELECT FROM mgrepl.conditions WHERE is_self AND coalesce(database = current_database(), true) AND 'writes' = ANY (forbids))"
-				 " OR NOT is_primary AND NOT EXISTS (SELECT FROM mgrepl.conditions WHERE condition = 'standalone') FROM mgrepl.stat_node", out);
-	}
-	return tell_conditions(conn, state_sql) && (!has_health || tell_conditions(conn, member_health_sql)) &&
-		test(conn, "SELECT NOT is_primary FROM mgrepl.stat_node", out);
+	check_next_starts(conn);
+	return tell_conditions(conn) &&
+		test(conn, "SELECT EXISTS (SELECT FROM mgrepl.conditions WHERE is_self AND coalesce(database = current_database(), true) AND 'writes' = ANY (forbids))"
+			 " OR NOT is_primary AND NOT EXISTS (SELECT FROM mgrepl.conditions WHERE condition = 'standalone') FROM mgrepl.stat_node", out);
 }
 
-/*
- * Notes each backup chain that reaches the present.  The others are conditions.  The query fails
- * with the SQL objects of earlier releases, and nothing is printed then.
- */
+/* Notes each backup chain that reaches the present.  The others are conditions. */
 static void
 note_chains(PGconn *conn)
 {
@@ -265,12 +244,10 @@ try_cluster_address(PGconn *conn)
 
 /* What the nodes report about their configuration.  The rows of conditions were already shown. */
 static bool
-take_advice(PGconn *conn, bool has_conditions)
+take_advice(PGconn *conn)
 {
-	PGresult   *advice = cli_query(conn, has_conditions ?
-								   "SELECT node, finding, why, remedy FROM mgrepl.advice"
-								   " EXCEPT SELECT node, finding, why, remedy FROM mgrepl.conditions ORDER BY node, finding" :
-								   "SELECT node, finding, why, remedy FROM mgrepl.advice ORDER BY node, finding", 0, NULL);
+	PGresult   *advice = cli_query(conn, "SELECT node, finding, why, remedy FROM mgrepl.advice"
+								   " EXCEPT SELECT node, finding, why, remedy FROM mgrepl.conditions ORDER BY node, finding", 0, NULL);
 
 	for (int i = 0; i < PQntuples(advice); i++)
 		tell(PQgetvalue(advice, i, 0), PQgetvalue(advice, i, 1), PQgetvalue(advice, i, 2), PQgetvalue(advice, i, 3));
@@ -295,7 +272,6 @@ try_donors_of(const char *node, PGconn *conn)
 	PQclear(rows);
 }
 
-/* The SQL objects of earlier releases lack the function. */
 static void
 try_patches_of(const char *node, PGconn *conn)
 {
@@ -543,8 +519,6 @@ run_doctor(cli_target *target, const char *const *args)
 	char		n_nodes[16] = "";
 	bool		good;
 	bool		out;
-	bool		has_health;
-	bool		has_conditions = false;
 	cli_plan   *plan = NULL;
 
 	if (conn == NULL)
@@ -552,15 +526,18 @@ run_doctor(cli_target *target, const char *const *args)
 		cli_hint("mgreplctl doctor on another node also reports the conditions of this one.");
 		return CLI_NO_SERVER;
 	}
-	has_health = cli_has_health(conn);
-	good = tell_nodes(conn, has_health, &has_conditions, &out) && tell_branch(conn) &&
-		(out || take_advice(conn, has_conditions)) && (out || !has_health || visit_members(conn)) &&
+	if (!cli_check_extension(conn))
+	{
+		PQfinish(conn);
+		return CLI_REFUSED;
+	}
+	good = tell_nodes(conn, &out) && tell_branch(conn) && (out || (take_advice(conn) && visit_members(conn))) &&
 		cli_groups_examine(conn, tell) &&
 		try_members(conn) && try_node_address(conn) && try_cluster_address(conn) &&
 		cli_value(conn, "SELECT greatest(count(*), 1) FROM mgrepl.members", NULL, n_nodes, sizeof(n_nodes));
 
 	/* The plan does not depend on the findings, so it is also made if one of those has failed. */
-	if (has_conditions && PQstatus(conn) == CONNECTION_OK && (plan = cli_plan_make(conn)) == NULL)
+	if (PQstatus(conn) == CONNECTION_OK && (plan = cli_plan_make(conn)) == NULL)
 		good = false;
 	if (good)
 	{

@@ -49,7 +49,6 @@ typedef struct plan_step
 	const char *command;
 	const char *loss;			/* empty if it loses nothing */
 	cli_refusal obstacle;		/* the error is empty if the checks have passed */
-	bool		is_unchecked;	/* the node's SQL objects are those of release 1.6 */
 	bool		is_planned;
 } plan_step;
 
@@ -63,10 +62,6 @@ struct cli_plan
 };
 
 static const char steps_sql[] = "SELECT * FROM mgrepl.plan_steps()";
-
-static const char old_steps_sql[] =
-"SELECT coalesce(node, pg_catalog.current_setting('mgrepl.node_name')), finding, NULL, command,"
-" NULL, NULL, NULL FROM mgrepl.conditions WHERE command IS NOT NULL";
 
 /*
  * This node, and the data nodes that can have steps.  Without a better address, the port of a
@@ -88,17 +83,6 @@ static const char addresses_sql[] =
 " ORDER BY 4, 1";
 
 /* ---- the nodes ---- */
-
-static bool
-has_steps_function(PGconn *conn)
-{
-	PGresult   *row = cli_exec(conn, "SELECT WHERE pg_catalog.to_regprocedure("
-							   "'mgrepl.plan_steps()') IS NOT NULL");
-	bool		found = PQntuples(row) == 1;
-
-	PQclear(row);
-	return found;
-}
 
 /* A node that is down is among the findings already. */
 static PGconn *
@@ -148,11 +132,6 @@ fetch_steps(cli_plan *plan, PGconn *conn)
 
 		if (session == NULL)
 			continue;
-		if (!has_steps_function(session))
-		{
-			node->rows = cli_exec(session, old_steps_sql);
-			continue;
-		}
 		owners[n] = node;
 		conns[n++] = session;
 	}
@@ -215,26 +194,6 @@ check_step(cli_plan *plan, plan_step *step, PGconn *conn)
 
 /* ---- the steps ---- */
 
-/* Without the node's own checks, any command that moves it can lose commits. */
-static void
-classify_old_step(plan_step *step)
-{
-	static const char *const stages[][2] = {
-		{"SELECT mgrepl.resume(", "start"}, {"SELECT mgrepl.join(", "return"},
-		{"SELECT mgrepl.rebuild(", "replace"}
-	};
-
-	step->is_unchecked = strncmp(step->command, "mgreplctl ", strlen("mgreplctl ")) != 0;
-	step->stage = "local";
-	for (size_t i = 0; i < sizeof(stages) / sizeof(stages[0]); i++)
-		if (strncmp(step->command, stages[i][0], strlen(stages[i][0])) == 0)
-		{
-			step->stage = stages[i][1];
-			step->loss = "first make sure that all writeset logs are mounted, and that another "
-				"node has this one's commits";
-		}
-}
-
 static void
 add_step(cli_plan *plan, const PGresult *rows, int row, PGconn *conn)
 {
@@ -245,8 +204,6 @@ add_step(cli_plan *plan, const PGresult *rows, int row, PGconn *conn)
 	step->command = PQgetvalue(rows, row, COL_COMMAND);
 	step->loss = PQgetvalue(rows, row, COL_LOSS);
 	step->stage = PQgetvalue(rows, row, COL_STAGE);
-	if (PQgetisnull(rows, row, COL_STAGE))
-		classify_old_step(step);
 	snprintf(step->obstacle.error, sizeof(step->obstacle.error), "%s",
 			 PQgetvalue(rows, row, COL_ERROR));
 	snprintf(step->obstacle.hint, sizeof(step->obstacle.hint), "%s",
@@ -318,8 +275,6 @@ print_step(const plan_step *step, int number)
 	printf("step %d, for %s: %s\n", number, step->node, step->finding);
 	if (step->loss[0] != '\0')
 		printf("  warning: this can lose acknowledged commits: %s\n", step->loss);
-	if (step->is_unchecked)
-		printf("  warning: not checked, because that node needs ALTER EXTENSION mgrepl UPDATE\n");
 	printf("  run on %s: %s\n", step->node, step->command);
 }
 

@@ -41,43 +41,6 @@ print_table(PGresult *rows)
 	}
 }
 
-static bool
-has_chains(PGconn *conn)
-{
-	PGresult   *view = cli_exec(conn, "SELECT WHERE pg_catalog.to_regclass('mgrepl.backup_chains') IS NOT NULL");
-	bool		found = PQntuples(view) == 1;
-
-	PQclear(view);
-	return found;
-}
-
-/*
- * Runs a query that has "h" for mgrepl.member_health and "b" for mgrepl.backup_chains, which
- * older SQL objects lack.
- */
-static PGresult *
-query_with_health(PGconn *conn, const char *parameter, const char *sql)
-{
-	char		whole[CLI_TEXT_MAX] = "";
-
-	(void) cli_append(whole, sizeof(whole), "WITH b AS (%s), h AS (%s) %s",
-					  has_chains(conn) ? "TABLE mgrepl.backup_chains" : "SELECT WHERE false",
-					  cli_has_health(conn) ? "TABLE mgrepl.member_health" :
-					  "SELECT name, address, role, NULL::text AS condition, NULL::bigint AS behind, NULL::float8 AS behind_seconds,"
-					  " NULL::timestamptz AS absent_since FROM mgrepl.members", sql);
-	return cli_query(conn, whole, parameter != NULL, &parameter);
-}
-
-bool
-cli_has_health(PGconn *conn)
-{
-	PGresult   *view = cli_exec(conn, "SELECT WHERE pg_catalog.to_regclass('mgrepl.member_health') IS NOT NULL");
-	bool		found = PQntuples(view) == 1;
-
-	PQclear(view);
-	return found;
-}
-
 /* Prints nothing if no node is known to archive. */
 static bool
 print_chains(PGconn *conn)
@@ -103,13 +66,15 @@ static bool
 print_json(PGconn *conn)
 {
 	PGresult   *groups = cli_groups_json(conn);
-	PGresult   *rows = groups == NULL ? NULL : query_with_health(conn, PQgetvalue(groups, 0, 0),
+	const char *of_groups = groups != NULL ? PQgetvalue(groups, 0, 0) : NULL;
+	PGresult   *rows = groups == NULL ? NULL : cli_query(conn,
 								 "SELECT pg_catalog.jsonb_pretty($1::jsonb || pg_catalog.jsonb_build_object("
 								 "'status', (SELECT pg_catalog.jsonb_object_agg(s.name, s.value) FROM mgrepl.status s),"
 								 "'members', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(m) ORDER BY m.id), '[]') FROM mgrepl.members m),"
-								 "'health', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(h) ORDER BY h.name), '[]') FROM h),"
-								 "'backup_chains', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(b)), '[]') FROM b),"
-								 "'transfers', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(t)), '[]') FROM mgrepl.transfer_progress t)))");
+								 "'health', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(h) ORDER BY h.name), '[]') FROM mgrepl.member_health h),"
+								 "'backup_chains', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(b)), '[]') FROM mgrepl.backup_chains b),"
+								 "'transfers', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(t)), '[]') FROM mgrepl.transfer_progress t)))",
+								 1, &of_groups);
 
 	PQclear(groups);
 	if (rows != NULL)
@@ -129,7 +94,7 @@ print_text(PGconn *conn)
 								   " (11, 'MISSING', 'missing_transactions')) AS v (n, label, name) ON s.name = v.name"
 								   " WHERE s.value IS NOT NULL ORDER BY v.n", 0, NULL);
 	PGresult   *members = status == NULL ? NULL :
-		query_with_health(conn, NULL,
+		cli_query(conn,
 						  "SELECT coalesce(m.name, h.name) || CASE WHEN m.is_self THEN ' *' ELSE '' END AS name,"
 						  " coalesce(m.address, h.address) AS address,"
 						  " CASE WHEN m.is_leader THEN 'leader' WHEN m.role = 'data' THEN 'follower' ELSE coalesce(m.role, h.role) END AS role,"
@@ -139,7 +104,8 @@ print_text(PGconn *conn)
 						  " CASE WHEN h.condition = 'ok' THEN 'ok' ELSE pg_catalog.upper(h.condition) END || CASE"
 						  "  WHEN h.condition = 'lagging' THEN pg_catalog.format(' by %s writesets, %s s', h.behind, h.behind_seconds::bigint)"
 						  "  ELSE coalesce(' since ' || pg_catalog.date_trunc('second', h.absent_since), '') END AS condition"
-						  " FROM mgrepl.members m FULL JOIN h ON h.name = m.name AND h.address = m.address ORDER BY m.id, h.name");
+						  " FROM mgrepl.members m FULL JOIN mgrepl.member_health h ON h.name = m.name AND h.address = m.address"
+						  " ORDER BY m.id, h.name", 0, NULL);
 
 	for (int r = 0; status != NULL && r < PQntuples(status); r++)
 		printf("%-8s %s\n", PQgetvalue(status, r, 0), PQgetvalue(status, r, 1));
@@ -150,8 +116,7 @@ print_text(PGconn *conn)
 	}
 	PQclear(status);
 	PQclear(members);
-	return members != NULL && (!has_chains(conn) || print_chains(conn)) &&
-		cli_groups_print(conn, print_table);
+	return members != NULL && print_chains(conn) && cli_groups_print(conn, print_table);
 }
 
 /* Once; the exit code. */
@@ -164,7 +129,9 @@ show(const cli_target *target, bool json)
 
 	if (conn == NULL)
 		return CLI_NO_SERVER;
-	if (json ? print_json(conn) : print_text(conn))
+	if (!cli_check_extension(conn))
+		code = PQstatus(conn) == CONNECTION_OK ? CLI_REFUSED : CLI_FAILED;
+	else if (json ? print_json(conn) : print_text(conn))
 	{
 		(void) cli_value(conn, "SELECT value FROM mgrepl.status WHERE name = 'primary'", NULL, primary, sizeof(primary));
 		code = strcmp(primary, "on") == 0 ? CLI_DONE : CLI_NO_PRIMARY;

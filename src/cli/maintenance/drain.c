@@ -103,7 +103,6 @@ wait_for_clients(PGconn *conn, const char *since, int timeout_s, const drain_pha
 	return -1;
 }
 
-/* The function is absent until the extension is updated to 1.7. */
 static bool
 can_close_idle(PGconn *conn)
 {

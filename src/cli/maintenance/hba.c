@@ -25,7 +25,6 @@ typedef struct edit
 {
 	PGconn	   *conn;
 	const char *action;
-	bool		can_compare;	/* the extension has mgrepl.hba_overlaps() */
 	hba_rules	given;
 	hba_rules	rules;			/* the stored ones, and then the new list */
 	PGresult   *stored;			/* owns the texts of the stored rules */
@@ -132,7 +131,7 @@ report_failure(edit *e)
 static bool
 compare(edit *e)
 {
-	return !e->can_compare || send_rules(e, overlaps_sql, &e->overlaps);
+	return send_rules(e, overlaps_sql, &e->overlaps);
 }
 
 static overlap
@@ -242,8 +241,6 @@ warn_of_overlaps(const edit *e)
 			hba_rule_error(rule, "warning: \"%s\" does not apply to clients that match \"%s\"",
 						   rule->text, e->rules.list[o.earlier].text);
 	}
-	if (!e->can_compare && e->rules.n > 1)
-		cli_error("warning: hidden rules are not found until the extension is updated to 1.6");
 }
 
 /* ---- the change ---- */
@@ -312,8 +309,7 @@ static int
 change(edit *e)
 {
 	if (!cli_no_problem(cli_query(e->conn, unable_sql, 0, NULL)) || !check_given(e) ||
-		!cli_member_test(e->conn, "SELECT to_regproc('mgrepl.hba_overlaps') IS NOT NULL",
-						 &e->can_compare))
+		!cli_check_extension(e->conn))
 		return CLI_REFUSED;
 	for (int i = 0; !try_change(e); i++)
 	{

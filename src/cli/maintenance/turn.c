@@ -9,30 +9,6 @@
 
 #define TURN_POLL_MS	300
 
-/* Without any extension, the next query fails with a better hint. */
-#define HAS_OLD_OBJECTS \
-	"to_regclass('mgrepl.turn') IS NULL AND to_regclass('mgrepl.status') IS NOT NULL"
-
-/* After a failure this returns false, and the caller's next query fails too. */
-static bool
-has_old_objects(PGconn *conn)
-{
-	bool		is_old;
-
-	return cli_member_test(conn, "SELECT " HAS_OLD_OBJECTS, &is_old) && is_old;
-}
-
-/* The hint names the version, because the installed scripts can be newer than the library. */
-bool
-cli_check_extension(PGconn *conn)
-{
-	const char *sql = "SELECT format('the extension on node \"%s\" is older than 1.6', " CLI_SELF
-		"), format('When all nodes run release 1.6 or later, run ALTER EXTENSION mgrepl UPDATE TO"
-		" ''1.6'' in database \"%s\" of each node.', current_database()) WHERE " HAS_OLD_OBJECTS;
-
-	return cli_no_problem(cli_query(conn, sql, 0, NULL));
-}
-
 bool
 cli_check_drain(PGconn *conn)
 {
@@ -107,13 +83,9 @@ cli_check_restart(PGconn *conn)
 bool
 cli_warn_of_stop(PGconn *conn)
 {
-	PGresult   *crash;
-	bool		good;
+	PGresult   *crash = check_turn(conn, "expel");
+	bool		good = crash != NULL;
 
-	if (has_old_objects(conn))
-		return true;
-	crash = check_turn(conn, "expel");
-	good = crash != NULL;
 	if (has_code(crash, "no_majority"))
 	{
 		PGresult   *stop = check_turn(conn, "restart");
@@ -130,8 +102,7 @@ bool
 cli_turn_holder(PGconn *conn, char name[CLI_PATH_MAX])
 {
 	name[0] = '\0';
-	return has_old_objects(conn) ||
-		cli_value(conn, "SELECT concat(node) FROM mgrepl.turn", NULL, name, CLI_PATH_MAX);
+	return cli_value(conn, "SELECT concat(node) FROM mgrepl.turn", NULL, name, CLI_PATH_MAX);
 }
 
 bool
@@ -148,13 +119,13 @@ cli_node_has_turn(PGconn *conn, bool *result)
 bool
 cli_resume_turn(PGconn *conn)
 {
-	return has_old_objects(conn) || cli_execute(conn, "SELECT mgrepl.request_turn('work')");
+	return cli_execute(conn, "SELECT mgrepl.request_turn('work')");
 }
 
 bool
 cli_end_turn(PGconn *conn)
 {
-	return has_old_objects(conn) || cli_execute(conn, "SELECT mgrepl.end_turn()");
+	return cli_execute(conn, "SELECT mgrepl.end_turn()");
 }
 
 bool
@@ -163,5 +134,5 @@ cli_check_no_command(PGconn *conn)
 	const char *sql = "SELECT format('another command is running on node \"%s\"', " CLI_SELF "),"
 		" 'Wait for it, or interrupt it.' FROM mgrepl.turn WHERE local_pid <> pg_backend_pid()";
 
-	return has_old_objects(conn) || cli_no_problem(cli_query(conn, sql, 0, NULL));
+	return cli_no_problem(cli_query(conn, sql, 0, NULL));
 }

@@ -3,9 +3,6 @@
  *
  * core/turn.h has the rules.  `conn` is a session of member.h.  Functions that return false have
  * reported why.
- *
- * The SQL objects before 1.6 know no turn.  With them, a request is refused, no node has the turn,
- * and no stop is warned of.  So "drain --force" and "undrain" still work.
  */
 #ifndef MG_CLI_TURN_H
 #define MG_CLI_TURN_H
@@ -14,9 +11,6 @@
 
 #define CLI_TURN_WAIT_S		600
 #define CLI_TURN_WAIT_HELP	"seconds to wait for other maintenance commands (default: 600)"
-
-/* Fails if the node's SQL objects are too old for a turn. */
-extern bool cli_check_extension(PGconn *conn);
 
 /* Fails if the server forbids ALTER SYSTEM, which sets mgrepl.drain. */
 extern bool cli_check_drain(PGconn *conn);

@@ -35,6 +35,7 @@
 #include "pg/util/audit.h"
 #include "pg/util/extension.h"
 #include "pg/util/run_as.h"
+#include "sst/sql_version.h"
 
 /*
  * The name under which a question asks for mgrepl itself.  A package installs the scripts of a
@@ -182,17 +183,6 @@ find_needed(const char *name, const char *version, const char *schema, mg_buf *q
 	return own;
 }
 
-/* The SQL objects of these versions assume that they are in the main database. */
-static void
-refuse_old_version(const char *version)
-{
-	if (strlen(version) == strlen("1.3") && strcmp(version, "1.3") <= 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("version %s of extension \"%s\" works only in the main database", version, OWN_EXTENSION),
-				 errhint("Omit the VERSION clause.")));
-}
-
 static void
 report_objection(const MgObjection *no)
 {
@@ -231,8 +221,6 @@ mgrepl_ddl_require_files(Node *parsetree, char *sql)
 	mgrepl_ask_begin(&question, MG_QUESTION_FILES);
 	version = find_needed(creates ? ((CreateExtensionStmt *) parsetree)->extname : ((AlterExtensionStmt *) parsetree)->extname,
 						  said, option_said(parsetree, "schema"), &question, &before);
-	if (creates && version != NULL && strcmp(((CreateExtensionStmt *) parsetree)->extname, OWN_EXTENSION) == 0)
-		refuse_old_version(version);
 	if (version != NULL && mgrepl_ask(&question, &no))
 		report_objection(&no);
 
@@ -246,6 +234,32 @@ mgrepl_ddl_require_files(Node *parsetree, char *sql)
 }
 
 /* ---- in an applier ---- */
+
+bool
+mgrepl_ddl_replace_outdated_version(Node *stmt)
+{
+	List	   *options = NIL;
+	ListCell   *lc;
+
+	if (IsA(stmt, CreateExtensionStmt) &&
+		strcmp(((CreateExtensionStmt *) stmt)->extname, OWN_EXTENSION) == 0)
+		options = ((CreateExtensionStmt *) stmt)->options;
+	else if (IsA(stmt, AlterExtensionStmt) &&
+			 strcmp(((AlterExtensionStmt *) stmt)->extname, OWN_EXTENSION) == 0)
+		options = ((AlterExtensionStmt *) stmt)->options;
+	foreach(lc, options)
+	{
+		DefElem    *option = lfirst_node(DefElem, lc);
+
+		if (strcmp(option->defname, "new_version") == 0 &&
+			strverscmp(defGetString(option), MG_SQL_OLDEST) < 0)
+		{
+			option->arg = (Node *) makeString(pstrdup(MG_SQL_OLDEST));
+			return true;
+		}
+	}
+	return false;
+}
 
 bool
 mgrepl_ddl_lacks_files(const ErrorData *error, Node *stmt)

@@ -21,6 +21,12 @@ extern char *mgrepl_ddl_require_files(Node *parsetree, char *sql);
 extern void mgrepl_ddl_check_new_extension(Oid extension);	/* from object_access_hook */
 extern void mgrepl_ddl_check_installed_extensions(void);	/* before a cluster is bootstrapped */
 
+/*
+ * Applier: the log of an earlier release can ask for a version of mgrepl whose scripts are no
+ * longer installed.  Changes such a statement to the oldest supported version, and returns true.
+ */
+extern bool mgrepl_ddl_replace_outdated_version(Node *stmt);
+
 /* Applier: the statement has failed because files are not here yet. */
 extern bool mgrepl_ddl_lacks_files(const ErrorData *error, Node *stmt);
 

@@ -311,6 +311,8 @@ mgrepl_ddl_run(const char *sql)
 		/* What EXPLAIN ANALYZE has made at the origin. */
 		if (IsA(raw->stmt, ExplainStmt))
 			raw->stmt = ((ExplainStmt *) raw->stmt)->query;
+		if (mgrepl_ddl_replace_outdated_version(raw->stmt))
+			mgrepl_digest_expects_difference = true;
 
 		while ((error = mgrepl_ddl_try_once(raw, sql)) != NULL)
 		{

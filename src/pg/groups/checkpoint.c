@@ -42,6 +42,7 @@
 #include "pg/submit/read_index.h"
 #include "pg/submit/wait.h"
 #include "pg/util/clock.h"
+#include "pg/util/extension.h"
 #include "pg/writeset/ready.h"
 
 /* Commits are stopped at most this long for each of two locks, and this long in all. */
@@ -82,7 +83,7 @@ typedef struct Checkpoint
 typedef struct Round
 {
 	MemoryContext memory;
-	bool		is_installed;	/* the extension can be older than the library */
+	bool		is_supported;	/* the SQL objects are not outdated */
 	const char *database_name;
 	bool		has_stopped_commits;
 	Checkpoint	checkpoint;
@@ -235,8 +236,8 @@ watch_groups(Round *round)
 	ListCell   *cell;
 
 	round->database_name = get_database_name(MyDatabaseId);
-	round->is_installed = query_value("SELECT to_regproc('mgrepl.checkpoint_next')") != NULL;
-	foreach(cell, round->is_installed ? query_attachments() : NIL)
+	round->is_supported = !mgrepl_extension_is_outdated();
+	foreach(cell, round->is_supported ? query_attachments() : NIL)
 	{
 		List	   *row = lfirst(cell);
 		MgRemote   *remote = mgrepl_remote(get_foreign_server_oid(linitial(row), false),
@@ -420,7 +421,7 @@ mgrepl_checkpoint_round(void)
 		memory = AllocSetContextCreate(TopMemoryContext, "mgrepl checkpoint", ALLOCSET_SMALL_SIZES);
 	round.memory = memory;
 	error = run_step(watch_groups, &round);
-	if (is_due && error == NULL && round.is_installed)
+	if (is_due && error == NULL && round.is_supported)
 		error = take_checkpoint(&round);
 	if (is_due)
 		schedule_next(schedule, &round, error);

@@ -37,6 +37,7 @@
 #include "pg/node/group_members.h"
 #include "pg/node/shmem.h"
 #include "pg/util/clock.h"
+#include "pg/util/extension.h"
 #include "pg/util/session.h"
 #include "pg/util/waits.h"
 
@@ -47,15 +48,11 @@
 #define REST_FACTOR	6			/* after a job that blocks tables, times its duration */
 #define REST_MAX_US	10000000
 
-/* The extension can be older than the library. */
-#define SINCE_1_5(function) \
-	"DO $$ BEGIN IF to_regproc('mgrepl." function "') IS NOT NULL THEN " \
-	"PERFORM mgrepl." function "(); END IF; END $$"
-
 typedef struct Job
 {
 	const char *sql;			/* runs in its own transaction, as a superuser */
 	int			period_ms;
+	bool		is_vital;		/* transactions depend on it, so it runs with outdated objects */
 	bool		is_shared;		/* any member can do it, and damage could mislead it */
 	bool		blocks_tables;	/* every query node runs it, so each must rest much longer */
 	int			last_error;		/* an error that repeats itself is logged once */
@@ -63,19 +60,19 @@ typedef struct Job
 } Job;
 
 static Job	jobs[] = {
-	{"SELECT mgrepl.groups_resolve()", 1000, true},
+	{"SELECT mgrepl.groups_resolve()", 1000,.is_vital = true,.is_shared = true},
 	{"SELECT mgrepl.group_report_refresh()", 5000},
-	{SINCE_1_5("groups_record_members"), 2000, true},
-	{SINCE_1_5("group_conditions_refresh"), 5000},
-	{"SELECT mgrepl.groups_end_orphans()", 5000},
-	{"SELECT mgrepl.break_group_deadlocks()", 500},
+	{"SELECT mgrepl.groups_record_members()", 2000,.is_shared = true},
+	{"SELECT mgrepl.group_conditions_refresh()", 5000},
+	{"SELECT mgrepl.groups_end_orphans()", 5000,.is_vital = true},
+	{"SELECT mgrepl.break_group_deadlocks()", 500,.is_vital = true},
 	{"SELECT mgrepl.analyze_shards(name) FROM mgrepl.groups", 60000},
 	{"SELECT mgrepl.move_step(id, true) FROM (SELECT id FROM mgrepl_groups.moves WHERE "
 	 "updated < now() - interval '20 s' ORDER BY random() LIMIT 1 FOR UPDATE SKIP LOCKED) m", 2000,
-	 true, true},
-	{SINCE_1_5("groups_upgrade"), 5000},
-	{SINCE_1_5("checkpoints_upgrade"), 5000, true},
-	{SINCE_1_5("group_ddl_drop_unfinished_indexes"), 10000},
+	 .is_shared = true,.blocks_tables = true},
+	{"SELECT mgrepl.groups_upgrade()", 5000},
+	{"SELECT mgrepl.checkpoints_upgrade()", 5000,.is_shared = true},
+	{"SELECT mgrepl.group_ddl_drop_unfinished_indexes()", 10000},
 };
 
 typedef struct Shared
@@ -216,7 +213,9 @@ run_job(Job *job)
 		StartTransactionCommand();
 		pgstat_report_activity(STATE_RUNNING, job->sql);
 		PushActiveSnapshot(GetTransactionSnapshot());
-		if (SPI_connect() != SPI_OK_CONNECT || SPI_execute(job->sql, false, 0) < 0)
+		SPI_connect();
+		if ((job->is_vital || !mgrepl_extension_is_outdated()) &&
+			SPI_execute(job->sql, false, 0) < 0)
 			elog(ERROR, "could not run \"%s\"", job->sql);
 		SPI_finish();
 		PopActiveSnapshot();

@@ -12,6 +12,7 @@
 
 #include "pg/admin/compare_rows.h"
 #include "pg/hooks/compare_functions.h"
+#include "pg/util/extension.h"
 
 /* A part of the body of each stub; see mgrepl.temporary_functions() */
 #define STUB_TEXT		"this function needs the library of mgrepl"
@@ -22,7 +23,6 @@ typedef struct Redirection
 {
 	const char *name;
 	PGFunction	code;
-	const char *old_text;		/* a part of its body up to release 1.6 */
 	Oid			result;
 	bool		returns_set;
 	int			n_arguments;
@@ -30,16 +30,11 @@ typedef struct Redirection
 } Redirection;
 
 static const Redirection redirections[] = {
-	{"path_of", mgrepl_path_of, "WHERE extname <> 'mgrepl'",
-	TEXTOID, false, 1, {REGCLASSOID}},
-	{"table_hash", mgrepl_table_hash, "AS mgrepl_t",
-	TEXTOID, false, 1, {REGCLASSOID}},
-	{"check_rows", mgrepl_check_rows, ".check_source(relation,",
-	JSONBOID, false, 4, {REGCLASSOID, INT4OID, JSONBOID, JSONBOID}},
-	{"repair_read", mgrepl_repair_read, ".check_source(relation,",
-	TEXTOID, true, 2, {REGCLASSOID, JSONBOID}},
-	{"repair_remove", mgrepl_repair_remove, ".check_source(relation,",
-	VOIDOID, false, 2, {REGCLASSOID, JSONBOID}},
+	{"path_of", mgrepl_path_of, TEXTOID, false, 1, {REGCLASSOID}},
+	{"table_hash", mgrepl_table_hash, TEXTOID, false, 1, {REGCLASSOID}},
+	{"check_rows", mgrepl_check_rows, JSONBOID, false, 4, {REGCLASSOID, INT4OID, JSONBOID, JSONBOID}},
+	{"repair_read", mgrepl_repair_read, TEXTOID, true, 2, {REGCLASSOID, JSONBOID}},
+	{"repair_remove", mgrepl_repair_remove, VOIDOID, false, 2, {REGCLASSOID, JSONBOID}},
 };
 
 /* The C code relies on the exact types. */
@@ -54,16 +49,19 @@ has_signature(Form_pg_proc function, const Redirection *to)
 
 /* An application's own function of the same name must keep its body. */
 static bool
-is_ours(HeapTuple row, const Redirection *to)
+is_stub(HeapTuple row, const Redirection *to)
 {
 	Oid			schema = ((Form_pg_proc) GETSTRUCT(row))->pronamespace;
 	bool		isnull;
 	const char *body;
 
-	if (!isTempNamespace(schema) && schema != get_namespace_oid("mgrepl", true))
+	/* An outdated body would run a table owner's code as the caller. */
+	if (schema == get_namespace_oid(OWN_EXTENSION, true))
+		mgrepl_extension_reject_outdated();
+	if (!isTempNamespace(schema))
 		return false;
 	body = TextDatumGetCString(SysCacheGetAttr(PROCOID, row, Anum_pg_proc_prosrc, &isnull));
-	return strstr(body, STUB_TEXT) != NULL || strstr(body, to->old_text) != NULL;
+	return strstr(body, STUB_TEXT) != NULL;
 }
 
 /* After this hook, PostgreSQL calls the address that the lookup holds. */
@@ -79,7 +77,7 @@ mgrepl_compare_functions_redirect(FmgrHookEventType event, FmgrInfo *function)
 		return;
 	for (size_t i = 0; i < lengthof(redirections); i++)
 		if (has_signature((Form_pg_proc) GETSTRUCT(row), &redirections[i]) &&
-			is_ours(row, &redirections[i]))
+			is_stub(row, &redirections[i]))
 			function->fn_addr = redirections[i].code;
 	ReleaseSysCache(row);
 }

@@ -2,12 +2,9 @@
  * pg/hooks/compare_functions.h - runs the library's code for PL/pgSQL declarations of the functions
  * in pg/admin/compare_rows.h.
  *
- * There are two kinds of such declarations:
- *
- * - The SQL objects of releases up to 1.6, and their temporary copies.  Their bodies would run a
- *   table owner's code as the caller, so the library must not wait for ALTER EXTENSION.
- * - The stubs that mgrepl.temporary_functions() writes for databases without the extension.  Only a
- *   superuser could declare a C function there.
+ * These are the stubs that mgrepl.temporary_functions() writes for databases without the extension.
+ * Only a superuser could declare a C function there.  Outdated SQL objects have such declarations
+ * too, and their calls are refused.
  *
  * Any role can create such a function.  It gains nothing by that, because the body is never run and
  * the library's code checks the caller's privileges.

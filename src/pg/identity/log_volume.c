@@ -145,7 +145,7 @@ remedy_with_consent(void)
 	bool		has_function;
 
 	StartTransactionCommand();
-	has_function = mgrepl_extension_is_at_least(1, 7);
+	has_function = !mgrepl_extension_is_outdated();
 	CommitTransactionCommand();
 	if (has_function)
 		return MOUNT_REMEDY "run SELECT mgrepl.accept_log_loss(). " LOSS_NOTE;

@@ -70,7 +70,6 @@
 #include "pg/submit/reserved.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/util/compat.h"
-#include "pg/util/extension.h"
 #include "pg/util/guc.h"
 #include "pg/util/xact_state.h"
 #include "pg/writeset/capture_event.h"
@@ -352,16 +351,6 @@ needs_certification(void)
 	return !is_safe || mgrepl_capture_serializable(NULL) > 0;
 }
 
-/* Until ALTER EXTENSION UPDATE, a member may go back to release 1.1 or 1.2 at any time. */
-static bool
-upgrade_is_final(void)
-{
-	static bool final = false;
-
-	final = final || mgrepl_database_number() != 0 || mgrepl_extension_is_at_least(1, 3);
-	return final;
-}
-
 /* A table that was changed on this node only may lack a unique key that readers use elsewhere. */
 static bool
 has_written_local_table(void)
@@ -402,7 +391,7 @@ collect_keys(mg_key **result, bool definitions)
 	bool		by_row = may_use_row_keys();
 	uint32		n_written = mgrepl_capture_serializable(NULL);
 	int			writer = by_row && n_written > 0 && !has_written_local_table() &&
-		upgrade_is_final() && mgrepl_value_keys_are_known() ? mgrepl_writer_number() : -1;
+		mgrepl_value_keys_are_known() ? mgrepl_writer_number() : -1;
 	int			n_writers = writers_by_value();
 	Size		max = 2 * (Size) n_written + (3 + MG_MEMBERS_MAX) * (Size) list_length(tables) +
 		mgrepl_read_set_keys(NULL, n_writers) +

@@ -225,27 +225,6 @@ mgrepl_dump_hold_tables(Snapshot snapshot)
 	refuse_misplaced_columns();
 }
 
-/*
- * A joiner has the version of the donor's extension.  Before 1.3 it would copy only the main
- * database.
- */
-static void
-require_new_joiner(void)
-{
-	if (mgrepl_database_list() == NIL)
-		return;
-	SPI_connect();
-	if (SPI_execute("SELECT FROM pg_catalog.pg_extension WHERE extname = 'mgrepl' "
-					"AND extversion IN ('1.0', '1.1', '1.2')", true, 1) != SPI_OK_SELECT)
-		elog(ERROR, "mgrepl: could not read the version of the extension");
-	if (SPI_processed > 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("a dump of several replicated databases requires mgrepl 1.3 or later"),
-				 errhint("Run ALTER EXTENSION mgrepl UPDATE on the donor, and upgrade the joiner.")));
-	SPI_finish();
-}
-
 /* export_snapshot(OUT snapshot text, OUT gtid text, OUT epoch bigint): for pg_dump --snapshot, as long as this transaction lives */
 Datum
 mgrepl_export_snapshot(PG_FUNCTION_ARGS)
@@ -290,7 +269,6 @@ mgrepl_export_snapshot(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot transfer a dump while prepared transactions exist"),
 				 errhint("Finish the transactions shown in pg_prepared_xacts, or join the node with mgrepl.sst_method = 'basebackup'.")));
-	require_new_joiner();
 	mgrepl_dump_hold_tables(taken);
 	values[0] = CStringGetTextDatum(ExportSnapshot(taken));
 	values[1] = CStringGetTextDatum(mgrepl_position_text(seqno - 1));

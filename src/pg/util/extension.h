@@ -14,4 +14,10 @@
 /* Has the current database this version of the SQL objects, or a later one? */
 extern bool mgrepl_extension_is_at_least(int major, int minor);
 
+/* Has the current database SQL objects that this library does not support (sst/sql_version.h)? */
+extern bool mgrepl_extension_is_outdated(void);
+
+/* Raises an error with SQLSTATE 55000 if it has. */
+extern void mgrepl_extension_reject_outdated(void);
+
 #endif							/* MGREPL_UTIL_EXTENSION_H */

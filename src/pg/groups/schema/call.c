@@ -56,6 +56,7 @@ mgrepl_schema_call(const char *sql)
 {
 	char	   *result;
 
+	mgrepl_extension_reject_outdated();
 	MG_RUN_AS(BOOTSTRAP_SUPERUSERID, MG_RUN_DEFINER);
 	{
 		mgrepl_deparse_fix_settings();
@@ -119,21 +120,4 @@ mgrepl_convert_query(PG_FUNCTION_ARGS)
 	mgrepl_owner_execute(PG_GETARG_OID(0), text_to_cstring(PG_GETARG_TEXT_PP(1)), 0, NULL, dest);
 	dest->rDestroy(dest);
 	return (Datum) 0;
-}
-
-bool
-mgrepl_schema_is_current(void)
-{
-	return mgrepl_extension_is_at_least(1, 5);
-}
-
-void
-mgrepl_schema_require_current(void)
-{
-	if (!mgrepl_schema_is_current())
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("cannot change the keys or column types of sharded tables "
-						"during an upgrade"),
-				 errhint("Upgrade all query nodes, and run ALTER EXTENSION mgrepl UPDATE.")));
 }

@@ -21,8 +21,4 @@ extern char *mgrepl_schema_call(const char *sql);
 /* The same with the session's role and settings. */
 extern char *mgrepl_schema_run(const char *sql);
 
-/* Has the extension been updated to the version whose functions this library calls? */
-extern bool mgrepl_schema_is_current(void);
-extern void mgrepl_schema_require_current(void);
-
 #endif							/* MGREPL_GROUPS_SCHEMA_CALL_H */

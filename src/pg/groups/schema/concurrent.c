@@ -25,6 +25,7 @@
 #include "pg/groups/schema/call.h"
 #include "pg/node/final_error.h"
 #include "pg/submit/retry_effects.h"
+#include "pg/util/extension.h"
 #include "pg/util/run_as.h"
 
 #define KEYWORD "concurrently"
@@ -117,7 +118,7 @@ mgrepl_concurrent_run(Oid table, const PlannedStmt *statement, const char *text,
 	char	   *sql;
 
 	mgrepl_ddl_refuse_concurrency_in_block(statement->utilityStmt, is_top_level);
-	mgrepl_schema_require_current();
+	mgrepl_extension_reject_outdated();
 	if (!has_privs_of_role(GetUserId(), owner))
 		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_TABLE, get_rel_name(table));
 	mgrepl_retry_outlives();

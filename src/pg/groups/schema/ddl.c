@@ -225,8 +225,6 @@ run_on_sharded(Oid table, const Node *stmt, void (*run) (void *arg), void *arg)
 {
 	char	   *shards = "";
 
-	if (makes_keys(stmt) || has_command(stmt, AT_DropConstraint))
-		mgrepl_schema_require_current();
 	if (makes_keys(stmt) && IsA(stmt, AlterTableStmt) &&
 		!mgrepl_keys_adds_only_keys((AlterTableStmt *) stmt))
 		shards = CALL("group_ddl_drop_shards('%u')", table);
@@ -351,7 +349,6 @@ shard_referencing_tables(void)
 
 		if (mgrepl_map_kind(to) != MG_MAP_SHARDED || mgrepl_map_kind(from) == MG_MAP_SHARDED)
 			continue;
-		mgrepl_schema_require_current();
 		CALL("group_ddl_shard_by_key('%u')", lfirst_oid(lc));
 	}
 }
@@ -363,7 +360,7 @@ renamed_type(const Node *stmt, const List *objects)
 	const ObjectAddress *object = IsA(stmt, RenameStmt) && objects != NIL ?
 		linitial(objects) : NULL;
 
-	return object != NULL && object->classId == TypeRelationId && mgrepl_schema_is_current() ?
+	return object != NULL && object->classId == TypeRelationId ?
 		format_type_be_qualified(object->objectId) : NULL;
 }
 
@@ -375,7 +372,7 @@ forward_objects(Node *stmt, const List *objects, const char *old_type)
 	ListCell   *lc;
 
 	/* A new function can also take the place of a dropped one that another's body calls. */
-	if (IsA(stmt, CreateFunctionStmt) && mgrepl_schema_is_current() && !creating_extension)
+	if (IsA(stmt, CreateFunctionStmt) && !creating_extension)
 		CALL("group_ddl_replace_function('%u')", current->function);
 	else if (IsA(stmt, CreateFunctionStmt) && ((CreateFunctionStmt *) stmt)->replace)
 		CALL("group_ddl_changed('%u', '%u')", ProcedureRelationId, current->function);
@@ -415,7 +412,7 @@ run_and_forward(Node *stmt, void (*run) (void *arg), void *arg)
 		refuse("SET SCHEMA");
 	if (named)
 		CALL("group_ddl_lock()");	/* before the table locks, as a move does */
-	if (named && !removes && mgrepl_schema_is_current())
+	if (named && !removes)
 		CALL("group_ddl_drop_unused_objects()");
 
 	/* Keep the objects on which a table's definition can depend. */

@@ -282,7 +282,7 @@ add_unvalidated_key(Oid table, Constraint *key, const List *hidden, void (*run) 
  * Is a conversion adding the foreign keys of a table that it has just filled?  The groups have
  * checked them.  A validation would plan a query of two owners' tables, and so run their code.
  *
- * Before version 1.7, unshard_table() does not run the deferred checks, and needs the validation.
+ * An outdated unshard_table() does not run the deferred checks, and needs the validation.
  */
 static bool
 is_replacement(Oid relid)
@@ -292,7 +292,7 @@ is_replacement(Oid relid)
 
 	if ((!mgrepl_is_applier && mgrepl_map_forward_ddl) || !superuser() ||
 		!OidIsValid(get_namespace_oid(MG_CONVERSION_SCHEMA, true)) ||
-		!mgrepl_extension_is_at_least(1, 7))
+		mgrepl_extension_is_outdated())
 		return false;
 	table = relation_open(relid, AccessShareLock);
 	is_new = table->rd_createSubid != InvalidSubTransactionId;

@@ -95,17 +95,15 @@ back_off(const char *sql, const ErrorData *failure, bool has_paused)
 	ErrorData  *error = NULL;
 	char	   *query;
 	char	   *seconds;
-	bool		can_retry;
 
 	StartTransactionCommand();
-	can_retry = mgrepl_extension_is_at_least(1, 7);
 	query = MemoryContextStrdup(TopMemoryContext,
 								psprintf("SELECT mgrepl.move_failed(%s, %s, %s)",
 										 quote_literal_cstr(sql),
 										 quote_literal_cstr(failure->message),
 										 has_paused ? "true" : "false"));
 	CommitTransactionCommand();
-	seconds = can_retry ? try_step(query, &error) : NULL;
+	seconds = try_step(query, &error);
 	pfree(query);
 	if (error != NULL)
 	{
@@ -211,6 +209,7 @@ with_settings(const text *first)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("must be superuser to convert or move tables")));
+	mgrepl_extension_reject_outdated();
 	return psprintf("SET TimeZone = %s; SET mgrepl.max_move_pause = %s; %s",
 					quote_literal_cstr(GetConfigOption("TimeZone", false, false)),
 					GetConfigOption("mgrepl.max_move_pause", false, false),
