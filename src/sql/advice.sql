@@ -23,7 +23,7 @@ AS $$
         SELECT * FROM mgrepl.configured()
     ), setting AS MATERIALIZED (
         -- mgrepl's processes have values of their own for what a session can set.
-        SELECT s.name, s.category, s.boot_val, s.source, s.unit, s.pending_restart,
+        SELECT s.name, s.category, s.context, s.boot_val, s.source, s.unit, s.pending_restart,
             CASE WHEN s.source = 'override' AND s.context <> 'postmaster' THEN coalesce(f.canonical, s.boot_val) ELSE s.reset_val END AS value
         FROM pg_settings s LEFT JOIN file f ON f.name = s.name
     ), role AS (
@@ -49,24 +49,18 @@ AS $$
     UNION ALL
     SELECT 'setting', s.name, CASE
         WHEN s.category = 'Customized Options' AND s.name !~ '^mgrepl\.' THEN 'hash ' || left(md5(s.value), 8)
-        WHEN s.name = 'session_preload_libraries' THEN left(regexp_replace(s.value, ', mgrepl$', ''), 200)
+        WHEN s.name = 'session_preload_libraries' THEN left(regexp_replace(v.value, ', mgrepl$', ''), 200)
         WHEN s.unit IN ('B', 'kB', '8kB', 'MB') AND s.value ~ '^[1-9][0-9]*$'
             THEN pg_size_pretty(s.value::bigint * CASE s.unit WHEN 'B' THEN 1 WHEN 'kB' THEN 1024 WHEN '8kB' THEN 8192 ELSE 1048576 END)
-        ELSE left(s.value, 200) || CASE WHEN s.value ~ '^[1-9][0-9]*$' THEN coalesce(' ' || s.unit, '') ELSE '' END END
-    FROM setting s
+        ELSE left(v.value, 200) || CASE WHEN s.value ~ '^[1-9][0-9]*$' THEN coalesce(' ' || s.unit, '') ELSE '' END END
+    FROM setting s, mgrepl.canonical_setting(s.name, s.value) v (value)
     WHERE s.source <> 'default' AND s.value IS DISTINCT FROM s.boot_val
       AND (s.name, s.value) <> ('session_preload_libraries', 'mgrepl')   -- a member adds this itself, effective at its next reload
-      AND (s.category !~ '^(Reporting and Logging|File Locations|Preset Options|Write-Ahead Log / (Archiving|Archive Recovery|Recovery Target)|Connections and Authentication / SSL)'
-          OR s.name IN ('log_statement', 'log_connections', 'log_disconnections'))
-      AND s.name NOT IN ('listen_addresses', 'port', 'unix_socket_directories', 'unix_socket_group', 'unix_socket_permissions', 'bonjour_name', 'cluster_name',
-          'application_name', 'role', 'session_authorization', 'client_encoding', 'primary_conninfo', 'primary_slot_name',
-          'synchronous_standby_names', 'krb_server_keyfile', 'mgrepl.node_name', 'mgrepl.node_address', 'mgrepl.listen_address', 'mgrepl.sql_address',
-          'mgrepl.cluster_address', 'mgrepl.key_file', 'mgrepl.peers_file', 'mgrepl.weight', 'mgrepl.segment', 'mgrepl.appliers', 'mgrepl.transport',
-          'mgrepl.drain', 'mgrepl.sst_donor', 'mgrepl.sst_conninfo', 'mgrepl.http_address', 'mgrepl.http_port', 'mgrepl.notify_command', 'mgrepl.gcache_dir')
+      AND s.context <> 'internal' AND (mgrepl.setting_scope(s.name)).compared
     UNION ALL
     -- pg_settings omits the custom settings that no loaded library defines.
     (SELECT 'setting', lower(f.name), 'hash ' || left(md5(f.value), 8) FROM file f
-    WHERE f.name NOT IN (SELECT s.name FROM setting s) AND f.name !~* '^(mgrepl|basic_archive)[.]' ORDER BY 2 LIMIT 200)
+    WHERE f.name NOT IN (SELECT s.name FROM setting s) AND f.name !~* '^mgrepl[.]' AND (mgrepl.setting_scope(f.name)).compared ORDER BY 2 LIMIT 200)
     UNION ALL
     SELECT 'role', r.name, left(r.value, 200) FROM role r WHERE r.n <= 200
     UNION ALL
@@ -314,6 +308,7 @@ CREATE VIEW mgrepl.advice AS
                 '|row_security|lo_compat_privileges|session_replication_role|default_transaction_isolation)$',
                 'the same statement can store or return other values on these nodes'),
             ('^(log_(statement|connections|disconnections)$|pgaudit[.])', 'what is audited depends on the node'),
+            ('^ssl_', 'the TLS versions and ciphers that a client can use depend on the node'),
             ('^cron[.](database_name|timezone)$', 'a job can run at another time, or stop, when its node fails')
         ) AS g (pattern, why)
         JOIN (SELECT DISTINCT f.name FROM fact f WHERE f.kind = 'setting') AS s ON s.name ~ g.pattern
@@ -394,7 +389,9 @@ CREATE VIEW mgrepl.advice AS
     FROM mgrepl.keys k WHERE NOT EXISTS (SELECT FROM mgrepl.member_health m WHERE m.name = k.name) AND EXISTS (SELECT FROM mgrepl.members m WHERE m.is_self)
     UNION ALL
     SELECT (SELECT string_agg(n.key, ', ' ORDER BY n.key) FROM pg_catalog.jsonb_each_text(d.nodes) n),
-        pg_catalog.concat_ws(' ', d.kind, d.name, 'differs:', (SELECT string_agg(n.value, ', ' ORDER BY n.key) FROM pg_catalog.jsonb_each_text(d.nodes) n)), m.why,
+        pg_catalog.concat_ws(' ', d.kind, d.name, 'differs:',
+            (SELECT pg_catalog.array_to_string(array_agg(n.value ORDER BY n.key), CASE WHEN bool_or(n.value ~ ',') THEN '; ' ELSE ', ' END)
+             FROM pg_catalog.jsonb_each_text(d.nodes) n)), m.why,
         m.remedy || coalesce((SELECT ' It is set by: ' || string_agg(f.value || ' on ' || f.node, ', ' ORDER BY f.node) || '.'
             FROM fact f WHERE d.kind = 'setting' AND f.kind = 'own' AND f.name = 'source of ' || d.name), '')
     FROM mgrepl.drift d JOIN must m ON m.kind = d.kind AND d.name = coalesce(m.name, d.name)

@@ -23,6 +23,18 @@ AS 'MODULE_PATHNAME', 'mgrepl_configured';
 COMMENT ON FUNCTION mgrepl.configured() IS
 'internal: the settings in this server''s configuration files and command line';
 
+CREATE FUNCTION mgrepl.canonical_setting(name text, value text) RETURNS text
+LANGUAGE C STRICT STABLE PARALLEL SAFE
+AS 'MODULE_PATHNAME', 'mgrepl_canonical_setting';
+COMMENT ON FUNCTION mgrepl.canonical_setting(text, text) IS
+'internal: one spelling for all equal values of a setting';
+
+CREATE FUNCTION mgrepl.setting_scope(name text, OUT scope text, OUT secret boolean, OUT compared boolean)
+LANGUAGE C STRICT STABLE PARALLEL SAFE
+AS 'MODULE_PATHNAME', 'mgrepl_setting_scope';
+COMMENT ON FUNCTION mgrepl.setting_scope(text) IS
+'whether a setting belongs to the cluster, a node or a machine, is secret, and is compared by mgrepl.drift';
+
 CREATE FUNCTION mgrepl.check_configuration() RETURNS void
 LANGUAGE C VOLATILE PARALLEL UNSAFE
 AS 'MODULE_PATHNAME', 'mgrepl_check_configuration';

@@ -12,6 +12,12 @@
 	"  WHERE rolname = '" MG_ENTRY_ROLE "' AND e IS NOT NULL) entries" \
 	" ON e[1] = pg_catalog.lower(c.name COLLATE \"C\") ORDER BY 1"
 
+bool
+mg_entry_is_sealed(const char *entry)
+{
+	return entry != NULL && entry[strspn(entry, "0123456789")] == MG_ENTRY_SEAL;
+}
+
 const char *
 mg_entry_value(const char *entry)
 {

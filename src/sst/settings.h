@@ -4,7 +4,8 @@
  * The cluster's settings are stored as settings of the role MG_ENTRY_ROLE, each under its
  * lower-case name with MG_ENTRY_PREFIX.  They mean nothing to PostgreSQL.  The value is an "entry":
  * a number that identifies the change, then a space and the setting's value.  The entry of a reset
- * has only the number.  The view mgrepl.settings also reads this format.
+ * has only the number.  In a sealed entry, MG_ENTRY_SEAL and the encrypted value follow the number.
+ * The view mgrepl.settings also reads this format.
  */
 #ifndef MG_SST_SETTINGS_H
 #define MG_SST_SETTINGS_H
@@ -13,11 +14,15 @@
 
 #define MG_ENTRY_ROLE	"mgrepl_admin"
 #define MG_ENTRY_PREFIX	"mgrepl_set."
+#define MG_ENTRY_SEAL	':'
 
 /* Ends each line of pg_hba.conf that comes from mgrepl.hba_rules. */
 #define MG_HBA_RULE_MARK " # managed by mgreplctl hba"
 
-/* NULL for a reset, and for no entry */
+/* False for no entry */
+extern bool mg_entry_is_sealed(const char *entry);
+
+/* NULL for a reset, for a sealed entry, and for no entry */
 extern const char *mg_entry_value(const char *entry);
 
 typedef struct mg_donor_setting

@@ -111,6 +111,7 @@ which has the extension but is not the main database.  A test that needs somethi
   main => 'postgres'     the test's SQL runs in the main database
   databases => ''        only the main database is replicated, which then is "postgres"
   quorum => 'members'    nodes that stop lose their votes; '' leaves it unset
+  prepared_transactions => ''   bootstrap() decides whether clients may prepare transactions
   fixed_leader => 1      the leadership does not follow a sole writer
   keys => 0              no node keys, except those that the test configures
   checksums => 0         no data checksums, although initdb enables them from PostgreSQL 18 on
@@ -177,6 +178,7 @@ sub _configuration
 		quorum    => $p{quorum} // 'voters',
 		main      => $p{main} // ($databases eq '' ? 'postgres' : 'main'),
 		keys      => $p{keys} // 1,
+		prepared_transactions => $p{prepared_transactions} // 'on',
 		database  => 'postgres');
 }
 
@@ -281,7 +283,7 @@ sub _configure
 	my ($self, $i, %p) = @_;
 	my $conf = $base_conf . "mgrepl.database = '$self->{main}'\n";
 	$conf .= $memory_conf if $ENV{MG_IN_MEMORY} && !$INC{'MgNetns.pm'};
-	$conf .= "mgrepl.$_ = '$self->{$_}'\n" for grep { $self->{$_} ne '' } qw(mode databases quorum);
+	$conf .= "mgrepl.$_ = '$self->{$_}'\n" for grep { $self->{$_} ne '' } qw(mode databases quorum prepared_transactions);
 	if ($self->{keys})
 	{
 		# Keys that are listed from the start need no reload in the middle of a test.

@@ -67,7 +67,7 @@ sub options
 	%p = (keys => 0, %p) if $self->{version} < 1.1;
 	%p = (mode => '', databases => '', %p) if $self->{version} < 1.3;
 	%p = (quorum => '', %p) if $self->{version} < 1.5;
-	return %p;
+	return (prepared_transactions => '', %p);
 }
 
 # A running cluster of this release; the parameters are those of MgCluster->new.

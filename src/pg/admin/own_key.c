@@ -29,6 +29,7 @@
 #include "pg/node/error.h"
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
+#include "pg/sst/inherit.h"
 #include "pg/sst/sst.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
@@ -242,7 +243,8 @@ ask(const char *address, const mg_token *token, uint8_t key[MG_KEY_BYTES], mg_ad
 		return false;
 	PG_TRY();
 	{
-		good = accept_anew(conn, token, key, admission, trouble);
+		good = accept_anew(conn, token, key, admission, trouble) &&
+			(admission->arbitrator || mgrepl_inherit_settings(conn, trouble));
 	}
 	PG_FINALLY();
 	{

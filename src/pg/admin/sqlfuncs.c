@@ -44,6 +44,7 @@
 #include "pg/capture/install.h"
 #include "pg/condition/gate.h"
 #include "pg/condition/store.h"
+#include "pg/config/founding.h"
 #include "pg/config/preload.h"
 #include "pg/ddl/plan/databases.h"
 #include "pg/node/counters.h"
@@ -54,6 +55,7 @@
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
 #include "pg/node/turn.h"
+#include "pg/sst/inherit.h"
 #include "pg/sst/sst.h"
 #include "pg/storage/history.h"
 #include "pg/submit/wait.h"
@@ -328,6 +330,7 @@ mgrepl_bootstrap(PG_FUNCTION_ARGS)
 		mgrepl_guc_require_cluster_name();
 		refuse_old_prepared();
 		mgrepl_adopt_databases();
+		mgrepl_founding_record();
 		mgrepl_commit_wait_for_outsiders();
 		mgrepl_adopt_check_main();
 	}
@@ -504,6 +507,7 @@ join(PG_FUNCTION_ARGS)
 	if (!PG_ARGISNULL(0) && mgrepl_condition_is_raised(MG_COND_OTHER_BRANCH))
 		leave_closed_cluster();
 	command_run(MG_COMMAND_JOIN, list);
+	mgrepl_inherit_report();
 	if (!mgrepl_node_takes_work())
 		PG_RETURN_NULL();		/* a copy is on its way: the position is that of the data which it replaces */
 	return gtid_datum(fcinfo);

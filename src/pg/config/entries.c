@@ -35,6 +35,8 @@
 PG_FUNCTION_INFO_V1(mgrepl_set);
 PG_FUNCTION_INFO_V1(mgrepl_reset);
 
+#define FOUNDING_PREFIX	"mgrepl_founding."
+
 static bool has_changed = false;
 
 /* ---- reading ---- */
@@ -97,6 +99,12 @@ mgrepl_config_entries_under(const char *prefix)
 	return entries;
 }
 
+const char *
+mgrepl_config_founding(void)
+{
+	return mgrepl_config_value(mgrepl_config_entries_under(FOUNDING_PREFIX), MG_FOUNDING_SETTING);
+}
+
 /* ---- changing ---- */
 
 void
@@ -132,6 +140,27 @@ require_privilege(const char *name, VariableSetKind kind)
 }
 
 static void
+alter_role(const char *action)
+{
+	MG_RUN_AS(superuser() ? InvalidOid : BOOTSTRAP_SUPERUSERID, MG_RUN_DEFINER);
+	{
+		if (SPI_connect() != SPI_OK_CONNECT ||
+			SPI_execute(psprintf("ALTER ROLE " MG_ENTRY_ROLE " %s", action), false,
+						0) != SPI_OK_UTILITY)
+			elog(ERROR, "could not store a cluster setting");
+		SPI_finish();
+	}
+	MG_END_RUN();
+	mgrepl_config_note_change();
+}
+
+static void
+store_record(const char *key, const char *text)
+{
+	alter_role(psprintf("SET %s TO %s", quote_identifier(key), quote_literal_cstr(text)));
+}
+
+static void
 store(const char *name, const char *value)
 {
 	char	   *key = psprintf(MG_ENTRY_PREFIX "%s", asc_tolower(name, strlen(name)));
@@ -143,16 +172,24 @@ store(const char *name, const char *value)
 				(errcode(ERRCODE_NAME_TOO_LONG),
 				 errmsg("the name of a cluster setting can have at most %zu bytes",
 						NAMEDATALEN - sizeof(MG_ENTRY_PREFIX))));
-	MG_RUN_AS(superuser() ? InvalidOid : BOOTSTRAP_SUPERUSERID, MG_RUN_DEFINER);
-	{
-		if (SPI_connect() != SPI_OK_CONNECT ||
-			SPI_execute(psprintf("ALTER ROLE " MG_ENTRY_ROLE " SET %s TO %s", quote_identifier(key),
-								 quote_literal_cstr(entry)), false, 0) != SPI_OK_UTILITY)
-			elog(ERROR, "could not store the cluster setting \"%s\"", name);
-		SPI_finish();
-	}
-	MG_END_RUN();
-	mgrepl_config_note_change();
+	store_record(key, entry);
+}
+
+void
+mgrepl_config_store_founding(const char *value)
+{
+	store_record(FOUNDING_PREFIX MG_FOUNDING_SETTING, value);
+}
+
+/* A cluster of an earlier release has its first value only in files, which the change replaces. */
+static void
+preserve_founding(void)
+{
+	const char *value = mgrepl_config_value(mgrepl_config_read_all(), MG_FOUNDING_SETTING);
+
+	if (value != NULL && mgrepl_config_founding() == NULL &&
+		mgrepl_config_find(mgrepl_config_entries(), MG_FOUNDING_SETTING) == NULL)
+		mgrepl_config_store_founding(value);
 }
 
 /* Returns true if the setting takes effect only at a restart. */
@@ -178,15 +215,9 @@ change(const char *name, const char *value)
 	mgrepl_config_validate(name, value);
 	if (value != NULL && pg_strcasecmp(name, MGREPL_HBA_SETTING) == 0)
 		mgrepl_hba_validate(value);
+	if (pg_strcasecmp(name, MG_FOUNDING_SETTING) == 0)
+		preserve_founding();
 	store(name, value);
-	if (value == NULL &&
-		(pg_strcasecmp(name, "mgrepl.mode") == 0 || pg_strcasecmp(name, "mgrepl.databases") == 0))
-		ereport(WARNING,
-				(errmsg("resetting \"%s\" also removes the value that mgreplctl init has set",
-						name),
-				 errdetail("By default, a node runs in optimistic mode and does not replicate new "
-						   "databases."),
-				 errhint("Use mgrepl.set() to choose a value.")));
 	if (setting == NULL || setting->context != PGC_POSTMASTER)
 		return false;
 	ereport(NOTICE,

@@ -16,6 +16,11 @@ extern List *mgrepl_config_entries(void);
 /* The same for other records that are stored in this way.  The names lack the prefix. */
 extern List *mgrepl_config_entries_under(const char *prefix);
 
+/* The record of founding.h.  Both functions need a transaction.  NULL: the cluster has none. */
+#define MG_FOUNDING_SETTING "mgrepl.prepared_transactions"
+extern const char *mgrepl_config_founding(void);
+extern void mgrepl_config_store_founding(const char *value);
+
 /* The current transaction may have changed an entry, so its end wakes the notifier. */
 extern void mgrepl_config_note_change(void);
 extern void mgrepl_config_xact_end(void);

@@ -8,10 +8,12 @@
 
 #include <unistd.h>
 
+#include "access/htup_details.h"
 #include "catalog/pg_authid.h"
 #include "fmgr.h"
 #include "funcapi.h"
 #include "miscadmin.h"
+#include "parser/scansup.h"
 #include "storage/fd.h"
 #include "storage/lwlock.h"
 #include "utils/acl.h"
@@ -21,8 +23,11 @@
 
 #include "pg/config/files.h"
 #include "pg/util/compat.h"
+#include "sst/setting_table.h"
 
+PG_FUNCTION_INFO_V1(mgrepl_canonical_setting);
 PG_FUNCTION_INFO_V1(mgrepl_configured);
+PG_FUNCTION_INFO_V1(mgrepl_setting_scope);
 
 static List *command_line = NIL;
 
@@ -246,6 +251,35 @@ mgrepl_config_alter(const char *name, const char *value)
 
 /* ---- values ---- */
 
+/* Outside double quotes, white space at the ends of a list's elements has no meaning. */
+static const char *
+canonical_list(const char *value)
+{
+	StringInfoData list;
+	bool		is_quoted = false;
+	int			end = 0;		/* length of the list without trailing white space */
+
+	initStringInfo(&list);
+	for (const char *at = value; *at != '\0'; at++)
+	{
+		is_quoted ^= *at == '"';
+		if (!is_quoted && *at == ',')
+		{
+			list.len = end;
+			appendStringInfoString(&list, ", ");
+			end = list.len;
+		}
+		else if (is_quoted || !scanner_isspace(*at))
+		{
+			appendStringInfoChar(&list, *at);
+			end = list.len;
+		}
+		else if (end > 0 && list.data[end - 1] != ' ')
+			appendStringInfoChar(&list, *at);
+	}
+	return pnstrdup(list.data, end);
+}
+
 /* The check hook of DateStyle completes the value and corrects its spelling. */
 static const char *
 canonical_string(struct config_generic *setting, const char *value)
@@ -254,7 +288,7 @@ canonical_string(struct config_generic *setting, const char *value)
 	void	   *extra = NULL;
 
 	if (strcmp(setting->name, "DateStyle") != 0)
-		return value;
+		return (setting->flags & GUC_LIST_INPUT) != 0 ? canonical_list(value) : value;
 	copy = MgGucStrdup(value);
 	if (copy != NULL && MgSettingOfType(string, setting)->check_hook(&copy, &extra, PGC_S_FILE))
 		value = pstrdup(copy);
@@ -263,7 +297,7 @@ canonical_string(struct config_generic *setting, const char *value)
 	return value;
 }
 
-/* The value as pg_settings.reset_val would show it.  An invalid value is returned as it is. */
+/* One spelling of the value, as in pg_settings.  An invalid value is returned as it is. */
 static const char *
 canonical(struct config_generic *setting, const char *value)
 {
@@ -289,6 +323,38 @@ mgrepl_config_is_equal(const char *name, const char *a, const char *b)
 
 	return strcmp(a, b) == 0 ||
 		(setting != NULL && strcmp(canonical(setting, a), canonical(setting, b)) == 0);
+}
+
+/* ---- SQL functions ---- */
+
+Datum
+mgrepl_canonical_setting(PG_FUNCTION_ARGS)
+{
+	const char *name = text_to_cstring(PG_GETARG_TEXT_PP(0));
+	const char *value = text_to_cstring(PG_GETARG_TEXT_PP(1));
+	struct config_generic *setting = mgrepl_config_definition(name);
+
+	PG_RETURN_TEXT_P(cstring_to_text(setting != NULL ? canonical(setting, value) : value));
+}
+
+Datum
+mgrepl_setting_scope(PG_FUNCTION_ARGS)
+{
+	static const char *const scopes[] = {
+		[MG_SCOPE_NODE] = "node", [MG_SCOPE_MACHINE] = "machine", [MG_SCOPE_CLUSTER] = "cluster"
+	};
+	const mg_setting_row *row = mg_setting_row_of(text_to_cstring(PG_GETARG_TEXT_PP(0)));
+	Datum		values[] = {
+		CStringGetTextDatum(scopes[row->scope]),
+		BoolGetDatum((row->flags & MG_SETTING_SECRET) != 0),
+		BoolGetDatum((row->flags & MG_SETTING_COMPARED) != 0)
+	};
+	bool		nulls[lengthof(values)] = {false};
+	TupleDesc	columns;
+
+	if (get_call_result_type(fcinfo, NULL, &columns) != TYPEFUNC_COMPOSITE)
+		elog(ERROR, "return type must be a row type");
+	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(columns), values, nulls)));
 }
 
 /*

@@ -1,7 +1,7 @@
 /*
  * pg/config/follow.c - see follow.h.
  *
- * STATE_FILE has the entries that were applied, this node's name, and its values of the inherited
+ * STATE_FILE has the entries that were applied, this node's name, and its values of the essential
  * settings.  It lies beside postgresql.auto.conf, so a base backup copies both, and a state
  * transfer replaces neither.  It is written last: after a crash, a change is applied again.
  *
@@ -30,26 +30,19 @@
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
 #include "sst/data_files.h"
+#include "sst/setting_table.h"
 
 #define STATE_FILE		"mgrepl.settings"
 #define NODE_KEY		"node"
+#define STATE_HEADING	"# The cluster settings that this node has applied.  Do not edit.\n"
 #define RETRY_MS		60000	/* after a failure */
 #define FACT_BYTES_MAX	600
-
-static const struct
-{
-	const char *name;
-	const char *key;			/* in STATE_FILE */
-}			inherited[] = {
-	{"mgrepl.mode", "mode"},
-	{"mgrepl.databases", "databases"},
-	{"mgrepl.prepared_transactions", "prepared_transactions"}
-};
 
 typedef struct Pass
 {
 	MemoryContext context;
 	List	   *entries;
+	const char *founding;		/* from mgrepl_config_founding() */
 	List	   *state;
 	List	   *errors;			/* the message for each rejected setting */
 	const char *hidden_rules;	/* from mgrepl_hba_find_hidden() */
@@ -67,6 +60,23 @@ static bool
 is_same(const char *a, const char *b)
 {
 	return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
+}
+
+/* Returns the next row of an essential setting, or NULL.  Begin with NULL. */
+static const mg_setting_row *
+next_essential(const mg_setting_row *row)
+{
+	for (row = row != NULL ? row + 1 : mg_setting_table; row->pattern != NULL; row++)
+		if ((row->flags & MG_SETTING_ESSENTIAL) != 0)
+			return row;
+	return NULL;
+}
+
+/* The name of an essential setting in STATE_FILE */
+static const char *
+key_of(const mg_setting_row *row)
+{
+	return row->pattern + strlen("mgrepl.");
 }
 
 /* ---- one pass ---- */
@@ -149,13 +159,26 @@ claim_state(Pass *pass)
 {
 	List	   *config;
 
-	for (size_t i = 0; is_copy(pass->state) && i < lengthof(inherited); i++)
-		if (!inherit(pass, inherited[i].name, mgrepl_config_value(pass->state, inherited[i].key)))
+	for (const mg_setting_row *row = NULL; (row = next_essential(row)) != NULL;)
+		if (is_copy(pass->state) &&
+			!inherit(pass, row->pattern, mgrepl_config_value(pass->state, key_of(row))))
 			return;
 	config = mgrepl_config_read_all();
-	for (size_t i = 0; i < lengthof(inherited); i++)
-		remember(pass, inherited[i].key, mgrepl_config_value(config, inherited[i].name));
+	for (const mg_setting_row *row = NULL; (row = next_essential(row)) != NULL;)
+		remember(pass, key_of(row), mgrepl_config_value(config, row->pattern));
 	remember(pass, NODE_KEY, mgrepl_node_name);
+}
+
+/* Returns the line of postgresql.auto.conf that an entry asks for, or NULL. */
+static const char *
+wanted_by(const Pass *pass, const ConfigVariable *entry)
+{
+	const char *value = mg_entry_value(entry->value);
+
+	if (value == NULL && strcmp(entry->name, MG_FOUNDING_SETTING) == 0 &&
+		mgrepl_config_find(mgrepl_config_with(NIL, NULL), entry->name) == NULL)
+		return pass->founding;
+	return value;
 }
 
 static void
@@ -169,7 +192,7 @@ run_pass(Pass *pass)
 	foreach(cell, pass->entries)
 	{
 		const ConfigVariable *entry = lfirst(cell);
-		const char *wanted = mg_entry_value(entry->value);
+		const char *wanted = wanted_by(pass, entry);
 		const char *present = mgrepl_config_value(auto_conf, entry->name);
 
 		if ((present != NULL || wanted == NULL) &&
@@ -183,11 +206,11 @@ run_pass(Pass *pass)
 			remember(pass, entry->name, entry->value);
 		}
 	}
+	(void) inherit(pass, MG_FOUNDING_SETTING, pass->founding);
 	if (pass->needs_reload)
 		(void) kill(PostmasterPid, SIGHUP);
 	if (pass->state_changed)
-		(void) attempt(pass, write_state, STATE_FILE,
-					   "# The cluster settings that this node has applied.  Do not edit.\n");
+		(void) attempt(pass, write_state, STATE_FILE, STATE_HEADING);
 }
 
 /* ---- new nodes ---- */
@@ -198,14 +221,42 @@ mgrepl_config_inherit_at_start(void)
 {
 	List	   *state = mgrepl_config_read(STATE_FILE, LOG);
 
-	for (size_t i = 0; is_copy(state) && i < lengthof(inherited); i++)
+	for (const mg_setting_row *row = NULL; is_copy(state) && (row = next_essential(row)) != NULL;)
 	{
-		const char *value = mgrepl_config_value(state, inherited[i].key);
+		const char *value = mgrepl_config_value(state, key_of(row));
 
 		if (value != NULL)
-			(void) set_config_option(inherited[i].name, value, PGC_POSTMASTER,
-									 PGC_S_DYNAMIC_DEFAULT, GUC_ACTION_SET, true, LOG, false);
+			(void) set_config_option(row->pattern, value, PGC_POSTMASTER, PGC_S_DYNAMIC_DEFAULT,
+									 GUC_ACTION_SET, true, LOG, false);
 	}
+}
+
+bool
+mgrepl_config_has_followed(void)
+{
+	return mgrepl_config_find(mgrepl_config_read(STATE_FILE, LOG), NODE_KEY) != NULL;
+}
+
+const char *
+mgrepl_config_applied_entry(const char *name)
+{
+	return mgrepl_config_value(mgrepl_config_read(STATE_FILE, LOG), name);
+}
+
+void
+mgrepl_config_mark_applied(const List *entries)
+{
+	Pass		pass = {.state = mgrepl_config_read(STATE_FILE, LOG)};
+	ListCell   *cell;
+
+	foreach(cell, entries)
+	{
+		const ConfigVariable *entry = lfirst(cell);
+
+		remember(&pass, entry->name, entry->value);
+	}
+	if (pass.state_changed)
+		write_state(&pass, STATE_FILE, STATE_HEADING);
 }
 
 bool
@@ -225,7 +276,10 @@ mgrepl_config_take_from_donor(PGconn *donor, mg_trouble *trouble)
 
 		if (row.value != NULL)
 			config = mgrepl_config_put(config, name, pstrdup(row.value));
-		if (row.entry == NULL)
+
+		/* The notifier applies these, because they need the catalog's key or founding value. */
+		if (row.entry == NULL || mg_entry_is_sealed(row.entry) ||
+			(mg_entry_value(row.entry) == NULL && strcmp(name, MG_FOUNDING_SETTING) == 0))
 			continue;
 		pass.entries = mgrepl_config_put(pass.entries, name, pstrdup(row.entry));
 
@@ -234,9 +288,9 @@ mgrepl_config_take_from_donor(PGconn *donor, mg_trouble *trouble)
 			remember(&pass, name, pstrdup(row.entry));
 	}
 	PQclear(rows);
-	for (size_t i = 0; i < lengthof(inherited); i++)
+	for (const mg_setting_row *row = NULL; (row = next_essential(row)) != NULL;)
 	{
-		const char *name = inherited[i].name;
+		const char *name = row->pattern;
 
 		if (!inherit(&pass, name, mgrepl_config_value(config, name)))
 			return mg_trouble_is(trouble, "Set it in this node's configuration.",
@@ -349,6 +403,7 @@ mgrepl_config_watch(void)
 	PushActiveSnapshot(GetTransactionSnapshot());
 	MemoryContextSwitchTo(pass.context);
 	pass.entries = mgrepl_config_entries();
+	pass.founding = mgrepl_config_founding();
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(pass.context);

@@ -3,8 +3,8 @@
  *
  * Each entry is applied once, so a later ALTER SYSTEM SET overrides it on this node.  A value is
  * written again if its line disappears.  A change that this server rejects is logged, and is tried
- * again after each reload.  A new node also takes mgrepl.mode, mgrepl.databases and
- * mgrepl.prepared_transactions from the node whose data it has, unless it sets them itself.
+ * again after each reload.  A copy of a node's data also takes that node's essential settings
+ * (sst/setting_table.h), unless it sets them itself.
  *
  * After each reload, the node also saves its own settings for backups (MG_CONFIGURATION_FILE).
  */
@@ -22,7 +22,16 @@ extern void mgrepl_config_inherit_at_start(void);
 /* From _PG_init.  Further databases need this value of max_worker_processes. */
 extern void mgrepl_config_need_workers(int n);
 
-/* In the joiner, before a state transfer and outside a transaction. */
+/* Returns true if the node that has or had this data directory has been a member. */
+extern bool mgrepl_config_has_followed(void);
+
+/* Returns the entry for that setting that this node has last applied, or NULL. */
+extern const char *mgrepl_config_applied_entry(const char *name);
+
+/* Records that postgresql.auto.conf accounts for these entries, or raises an error. */
+extern void mgrepl_config_mark_applied(const List *entries);
+
+/* Applies the donor's entries and essential settings.  In the joiner, outside a transaction. */
 extern bool mgrepl_config_take_from_donor(PGconn *donor, mg_trouble *trouble);
 
 /*

@@ -63,8 +63,8 @@ append(const char *libraries, const char *name)
 	return psprintf("%s%s%s", libraries, libraries[0] != '\0' ? ", " : "", quote_identifier(name));
 }
 
-static const char *
-without_mgrepl(const char *libraries)
+const char *
+mgrepl_preload_others(const char *libraries)
 {
 	const char *rest = "";
 	ListCell   *cell;
@@ -81,7 +81,7 @@ with_mgrepl(const char *libraries)
 {
 	const char *name = mgrepl_preload_find(shared_preload_libraries_string);
 
-	return append(without_mgrepl(libraries), name != NULL ? name : "mgrepl");
+	return append(mgrepl_preload_others(libraries), name != NULL ? name : "mgrepl");
 }
 
 /* ---- the guard ---- */
@@ -94,6 +94,17 @@ own_list(const List *auto_conf)
 	const char *derived = mgrepl_config_value(auto_conf, DERIVED);
 
 	return list != NULL && derived != NULL && strcmp(list, derived) == 0 ? NULL : list;
+}
+
+List *
+mgrepl_preload_without_guard(List *auto_conf)
+{
+	const char *own = own_list(auto_conf);
+
+	if (own == NULL)
+		return mgrepl_config_put(auto_conf, SETTING, NULL);
+	mgrepl_config_find(auto_conf, SETTING)->value = pstrdup(mgrepl_preload_others(own));
+	return auto_conf;
 }
 
 static void
@@ -159,6 +170,6 @@ mgrepl_preload_unguard(void)
 	auto_conf = mgrepl_config_read(PG_AUTOCONF_FILENAME, ERROR);
 	own = own_list(auto_conf);
 	if (mgrepl_preload_find(mgrepl_config_value(auto_conf, SETTING)) != NULL)
-		write_entries(auto_conf, own != NULL ? without_mgrepl(own) : NULL, NULL);
+		write_entries(auto_conf, own != NULL ? mgrepl_preload_others(own) : NULL, NULL);
 	LWLockRelease(AutoFileLock);
 }

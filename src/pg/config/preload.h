@@ -13,8 +13,16 @@
 
 #include "postgres.h"
 
+#include "nodes/pg_list.h"
+
 /* Returns the element of a list of libraries that names mgrepl, or NULL.  The list may be NULL. */
 extern const char *mgrepl_preload_find(const char *libraries);
+
+/* Returns such a list without that element. */
+extern const char *mgrepl_preload_others(const char *libraries);
+
+/* Removes what the guard has added from a configuration that was read from postgresql.auto.conf. */
+extern List *mgrepl_preload_without_guard(List *auto_conf);
 
 /* Returns true if the marker file exists. */
 extern bool mgrepl_preload_is_guarded(void);

@@ -28,31 +28,10 @@
 #include "pg/config/validate.h"
 #include "pg/util/compat.h"
 #include "pg/util/waits.h"
+#include "sst/setting_table.h"
 
 #define TRIAL_MS	30000
 #define LIBRARIES	"shared_preload_libraries"
-
-static const enum config_group per_node_groups[] = {
-	FILE_LOCATIONS, CONN_AUTH_SSL, WAL_ARCHIVING, WAL_ARCHIVE_RECOVERY, WAL_RECOVERY_TARGET,
-	LOGGING_WHERE, CLIENT_CONN_PRELOAD, DEVELOPER_OPTIONS
-};
-
-static const char *const per_node_names[] = {
-	/* identity */
-	"bonjour", "bonjour_name", "cluster_name", "listen_addresses", "port", "primary_slot_name",
-	"promote_trigger_file", "synchronized_standby_slots", "synchronous_standby_names",
-	"unix_socket_group", "unix_socket_permissions", "mgrepl.cluster_address", "mgrepl.cluster_name",
-	"mgrepl.database", "mgrepl.http_address", "mgrepl.http_port", "mgrepl.listen_address",
-	"mgrepl.node_address", "mgrepl.node_name", "mgrepl.segment", "mgrepl.sql_address",
-	"mgrepl.sst_donor", "mgrepl.weight", "mgrepl.drain",
-
-	/* features of the operating system, which the trial does not test */
-	"dynamic_shared_memory_type", "huge_page_size", "huge_pages", "io_method",
-	"max_files_per_process", "shared_memory_type", "timing_clock_source",
-
-	/* maintenance of one node; these would also prevent mgrepl.reset() */
-	"default_transaction_read_only", "mgrepl.osu_method", "mgrepl.replicate"
-};
 
 /* The trial reads these, and runs in another directory. */
 static const char *const tls_paths[] = {
@@ -60,20 +39,17 @@ static const char *const tls_paths[] = {
 	"ssl_key_file"
 };
 
+/*
+ * A setting that PostgreSQL hides names a file or holds a secret, and every role can read a plain
+ * entry.  The list of libraries is an exception, because all nodes need the same one.
+ */
 static bool
 is_per_node(const struct config_generic *setting)
 {
-	if (strcmp(setting->name, LIBRARIES) == 0)
-		return false;
-	for (size_t i = 0; i < lengthof(per_node_groups); i++)
-		if (setting->group == per_node_groups[i])
-			return true;
-	for (size_t i = 0; i < lengthof(per_node_names); i++)
-		if (strcmp(setting->name, per_node_names[i]) == 0)
-			return true;
-
-	/* These name files or hold secrets, and every role can read the cluster's settings. */
-	return (setting->flags & (GUC_SUPERUSER_ONLY | GUC_NO_SHOW_ALL)) != 0;
+	if (!mg_setting_has(setting->name, MG_SETTING_SETTABLE) || setting->group == DEVELOPER_OPTIONS)
+		return true;
+	return (setting->flags & (GUC_SUPERUSER_ONLY | GUC_NO_SHOW_ALL)) != 0 &&
+		strcmp(setting->name, LIBRARIES) != 0;
 }
 
 /* ---- would the server start? ---- */
@@ -302,6 +278,15 @@ mgrepl_config_start_problem(const List *auto_conf, const char *changed)
 	run_trial(&trial);
 	return trial.problem != NULL ? trial.problem :
 		mgrepl_config_missing_resource(trial.config, trial.memory_mb);
+}
+
+const char *
+mgrepl_config_trial(const List *auto_conf)
+{
+	Trial		trial = {.auto_conf = auto_conf};
+
+	run_trial(&trial);
+	return trial.problem;
 }
 
 /* The settings that need resources of the machine are per-node, so those are not checked. */

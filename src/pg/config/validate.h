@@ -27,4 +27,7 @@ extern bool mgrepl_config_affects_start(const struct config_generic *setting);
  */
 extern const char *mgrepl_config_start_problem(const List *auto_conf, const char *changed);
 
+/* The same without a test of the machine's addresses, paths and huge pages. */
+extern const char *mgrepl_config_trial(const List *auto_conf);
+
 #endif							/* MGREPL_CONFIG_VALIDATE_H */

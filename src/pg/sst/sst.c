@@ -38,6 +38,7 @@
 #include "host/os/user_files.h"
 #include "pg/config/follow.h"
 #include "pg/node/shmem.h"
+#include "pg/sst/inherit.h"
 #include "pg/sst/own_fit.h"
 #include "pg/sst/sst.h"
 #include "pg/sst/swap.h"
@@ -208,7 +209,7 @@ files_fit(MgSst *sst, mg_trouble *trouble)
 	int			prepared_max;
 
 	if (!mg_fit_donor(sst->conn, &sst->data, &here, trouble) ||
-		!mgrepl_config_take_from_donor(sst->conn, trouble))
+		!mgrepl_inherit_for_transfer(sst->conn, trouble))
 		return false;
 	prepared_max = mgrepl_config_raise_prepared_max(sst->data.prepared_max);
 	return sst->data.prepared_max <= prepared_max ||
@@ -301,7 +302,7 @@ mgrepl_sst_donate(MgSst *sst, mg_trouble *trouble)
 		return false;
 	if (!mgrepl_sst_is_logical())
 		return files_fit(sst, trouble);
-	return rows_fit(&sst->data, trouble) && mgrepl_config_take_from_donor(sst->conn, trouble) && export_snapshot(sst, trouble);
+	return rows_fit(&sst->data, trouble) && mgrepl_inherit_for_transfer(sst->conn, trouble) && export_snapshot(sst, trouble);
 }
 
 /* ------------------------------------------------------------ where it goes */

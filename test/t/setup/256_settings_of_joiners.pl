@@ -7,8 +7,6 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-MgLogs::expect(qr/also removes the value/);
-
 # Only the first node has these, in a file that no copy has.
 my $etc = PostgreSQL::Test::Utils::tempdir;
 append_to_file("$etc/first.conf", "max_prepared_transactions = 300\nmgrepl.mode = transparent\nmgrepl.databases = '*'\n");
@@ -125,8 +123,5 @@ SKIP:
 	is($value->('timezone'), 'Europe/Rome', 'a later edit of postgresql.conf counts');
 	$c->sql(1, 'ALTER SYSTEM RESET ALL');
 }
-
-like($c->try(1, q{BEGIN READ WRITE; SELECT mgrepl.reset('mgrepl.mode'); ROLLBACK})->{err},
-	qr/WARNING: .*value that mgreplctl init has set/, 'a reset of the mode gives a warning');
 
 done_testing();
