@@ -38,6 +38,7 @@
 #include "bgworkers/notifier.h"
 #include "bgworkers/worker.h"
 #include "core/wire.h"
+#include "pg/access/upkeep.h"
 #include "pg/admin/admission.h"
 #include "pg/admin/answer.h"
 #include "pg/backup/chain.h"
@@ -376,6 +377,7 @@ mgrepl_notifier_main(Datum arg)
 		mgrepl_ask_answer_all();
 		pause = Min(mgrepl_databases_watch(), mgrepl_admission_watch());
 		pause = mgrepl_token_watch(Min(pause, MG_CONFIG_LOOK_MS));
+		pause = mgrepl_upkeep_watch(pause);
 		pause = mgrepl_wraparound_watch(pause);
 		pause = mgrepl_cron_watch(pause);
 		pause = mgrepl_groups_watch(pause);

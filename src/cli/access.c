@@ -421,5 +421,5 @@ cli_access_invite(PGconn *conn, const char *token)
 							 " VALID UNTIL %L IN ROLE " ACCESS_ROLE "', r.rolname, $2::text,"
 							 " to_json(n.until) #>> '{}')"
 							 " FROM (SELECT $1::text) r (rolname), mgrepl_admission.nodes n"
-							 " WHERE " ROLE_OF_ROW, &login);
+							 " WHERE to_regrole($1) IS NULL AND " ROLE_OF_ROW, &login);
 }

@@ -12,12 +12,12 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/access.h"
 #include "cli/command.h"
 #include "cli/root.h"
 #include "core/address.h"
 #include "core/text.h"
 #include "host/net/curve.h"
+#include "sst/login.h"
 
 #define EXPIRES_MAX_MINUTES	(30 * 24 * 60)
 #define TOKEN_LINES_MAX		16
@@ -57,6 +57,7 @@ cli_token_read(const char *path, mg_token *to)
 	char		text[MG_TOKEN_BYTES_MAX] = "";
 	FILE	   *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
 	const char *trouble = NULL;
+	int			n_lines = TOKEN_LINES_MAX;
 	bool		good;
 
 	if (file == NULL)
@@ -65,8 +66,17 @@ cli_token_read(const char *path, mg_token *to)
 		return false;
 	}
 
-	/* psql prints a header before the token. */
-	for (int i = 0; i < TOKEN_LINES_MAX && trouble == NULL && !mg_token_is_meant(text) && fgets(text, sizeof(text), file) != NULL; i++)
+	/* A terminal does not echo the token.  In a file, psql prints a header before it. */
+	if (file == stdin && isatty(STDIN_FILENO))
+	{
+		char	   *typed = simple_prompt("Token: ", false);
+
+		strlcpy(text, typed, sizeof(text));
+		explicit_bzero(typed, strlen(typed));
+		free(typed);
+		n_lines = 0;
+	}
+	for (int i = 0; i < n_lines && trouble == NULL && !mg_token_is_meant(text) && fgets(text, sizeof(text), file) != NULL; i++)
 		trouble = mg_text_line_trouble(text);
 	if (file != stdin)
 		fclose(file);
@@ -80,7 +90,7 @@ cli_token_read(const char *path, mg_token *to)
 	return good;
 }
 
-/* A token of mgrepl.invite(), or of a cluster that was set up by hand, has no login. */
+/* A token has no login if its cluster has no transfer role. */
 static PGconn *
 connect_as_invited(const cli_target *target, cli_arrival *arrival)
 {
@@ -109,7 +119,7 @@ connect_as_invited(const cli_target *target, cli_arrival *arrival)
 		cli_error("could not log in with the token: it is mistyped, used, replaced or expired, or not valid from this machine\n"
 				  "DETAIL:  With the token: %s\nAs the default user: %s", failure, cli_connect_failure);
 		cli_hint("Copy the token again, or create a new one with mgreplctl invite. Check that the member admits this "
-				 "machine's network. For a token of mgrepl.invite(), specify a replication role with --username.");
+				 "machine's network. If the cluster has no role " MG_TRANSFER_ROLE ", specify a replication role with --username.");
 	}
 	else
 		cli_error("could not log in with the token: %s", failure);
@@ -178,7 +188,47 @@ cli_be_admitted(const cli_target *target, mg_token *token, const char *key_file,
 	return code;
 }
 
-/* An arbitrator gets no login, which would let it copy the data. */
+bool
+cli_check_networks(const char *networks)
+{
+	if (mg_networks_are_valid(networks))
+		return true;
+	cli_error("--network: \"%s\" is not a list of networks", networks);
+	cli_hint(MG_NETWORKS_HINT);
+	return false;
+}
+
+/* Until ALTER EXTENSION mgrepl UPDATE, mgrepl.invite() creates no login.  A superuser can. */
+static bool
+add_missing_login(PGconn *conn, const char *token)
+{
+	char	   *copy = pg_strdup(token);
+	mg_token	parsed;
+	mg_login	login;
+	char	   *verifier = NULL;
+	bool		good;
+
+	if (mg_token_parse(copy, &parsed))
+	{
+		mg_token_login(&parsed, &login);
+		verifier = PQencryptPasswordConn(conn, login.password, login.role, "scram-sha-256");
+	}
+	if (verifier == NULL)
+		cli_error("could not derive the login of the token");
+	good = verifier != NULL && cli_execute(conn, "SET search_path = pg_catalog") &&
+		cli_execute_rows(conn, cli_query(conn,
+			"SELECT format('CREATE ROLE %I LOGIN REPLICATION PASSWORD %L VALID UNTIL %L IN ROLE "
+			MG_TRANSFER_ROLE "', $1::text, $2::text, to_json(n.until) #>> '{}')"
+			" FROM mgrepl_admission.nodes n"
+			" WHERE $1 = '" MG_LOGIN_PREFIX "' || left(encode(n.invitation, 'hex'), 16)"
+			" AND to_regrole($1) IS NULL AND to_regrole('" MG_TRANSFER_ROLE "') IS NOT NULL"
+			" AND current_setting('is_superuser') = 'on'",
+			2, (const char *const[]) {login.role, verifier}));
+	PQfreemem(verifier);
+	free(copy);
+	return good;
+}
+
 bool
 cli_invite_node(PGconn *conn, const char *name, const char *minutes, bool arbitrator, char token[MG_TOKEN_BYTES_MAX])
 {
@@ -189,9 +239,7 @@ cli_invite_node(PGconn *conn, const char *name, const char *minutes, bool arbitr
 		return false;
 	snprintf(token, MG_TOKEN_BYTES_MAX, "%s", PQgetvalue(result, 0, 0));
 	PQclear(result);
-	if (arbitrator)
-		cli_access_clean(conn);
-	return arbitrator || cli_access_invite(conn, token);
+	return arbitrator || add_missing_login(conn, token);
 }
 
 /* ---- the command for an invited node ---- */
@@ -265,7 +313,9 @@ cli_print_join_command(PGconn *conn, const char *name, const char *option)
 		return false;
 	cli_say("\nTo add node \"%s\", run this on its machine within %s minutes:", name,
 			CLI_INVITE_MINUTES);
-	cli_print_command((const char *const[]) {"join", token, option, NULL});
+	cli_print_command((const char *const[]) {"join", "--token=-", "--start", option, NULL});
+	cli_say("It asks for this token:");
+	printf("%s%s\n", cli_quiet ? "" : "  ", token);
 	return fflush(stdout) == 0;
 }
 
@@ -300,9 +350,9 @@ const cli_command cli_invite_command = {
 	"invite", "creates a token that admits one new node to the cluster",
 	"[--arbitrator] [--expires=MINUTES] [CONNECTION] NAME",
 	"Run it once, on any member. It prints a token that admits a new node named NAME. Use SELECT "
-	"mgrepl.join('TOKEN') on an existing server, or mgreplctl join TOKEN to create one. Anyone "
-	"who has the token is admitted, so keep it secret until it has been used. Requires "
-	"membership in mgrepl_admin.",
+	"mgrepl.join('TOKEN') on an existing server, or enter it for mgreplctl join --token=- --start "
+	"to create one. Anyone who has the token is admitted, so keep it secret until it has been "
+	"used. Requires membership in mgrepl_admin.",
 	.options = CLI_OPTIONS(
 		{"arbitrator", 'a', "invite an arbitrator, which uses mgreplctl keygen --token",
 			.flag = &arbitrator},
@@ -324,10 +374,7 @@ run_expel(cli_target *target, const char *const *args)
 	result = cli_query(conn, "SELECT mgrepl.expel($1)", 1, &name);
 	good = result != NULL;
 	if (good)
-	{
 		cli_say("node \"%s\" was expelled from the cluster", name);
-		cli_access_clean(conn);
-	}
 	PQclear(result);
 	PQfinish(conn);
 	return good ? CLI_DONE : CLI_FAILED;

@@ -36,6 +36,9 @@ extern PGconn *cli_token_connect(const cli_target *target, const mg_token *token
 extern int	cli_be_admitted(const cli_target *target, mg_token *token, const char *key_file, mg_admission *out,
 							cli_arrival *arrival);
 
+/* Checks the value of --network, such as "10.0.0.0/24, samenet".  False: it has said why. */
+extern bool cli_check_networks(const char *networks);
+
 /* Creates an invitation, with a login if the cluster supports that.  False: it has said why. */
 extern bool cli_invite_node(PGconn *conn, const char *name, const char *minutes, bool arbitrator,
 							char token[MG_TOKEN_BYTES_MAX]);
@@ -44,8 +47,8 @@ extern bool cli_invite_node(PGconn *conn, const char *name, const char *minutes,
 extern void cli_print_command(const char *const *args);
 
 /*
- * Invites a node, and prints the join command for its machine, followed by `option` unless that is
- * NULL.  False: the error has been reported.
+ * Invites a node, and prints the join command for its machine, with `option` unless that is NULL.
+ * The token follows on its own line, because other users can see command lines.  False: the error has been reported.
  */
 extern bool cli_print_join_command(PGconn *conn, const char *name, const char *option);
 

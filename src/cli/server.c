@@ -87,6 +87,12 @@ check_owner(const cli_server *server)
 {
 	struct stat st;
 
+	if (!cli_was_root() && access(server->pgdata, X_OK) != 0 && errno == EACCES)
+	{
+		cli_error("could not access directory \"%s\": %s", server->pgdata, strerror(errno));
+		cli_hint("Run this command with sudo, or as the user that runs the server.");
+		return false;
+	}
 	if (!cli_was_root() || stat(server->pgdata, &st) != 0 || st.st_uid == geteuid())
 		return true;
 	cli_error("\"%s\" does not belong to user \"" CLI_SERVER_USER "\"", server->pgdata);

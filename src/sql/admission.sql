@@ -147,7 +147,7 @@ BEGIN
     END IF;
     IF NOT EXISTS (SELECT FROM mgrepl.known_keys()) THEN
         RAISE 'the nodes of this cluster have no keys, so any node that can connect is admitted' USING ERRCODE = 'object_not_in_prerequisite_state',
-            HINT = 'Join a new node by address: SELECT mgrepl.join(''gcomm://host:port''). To use keys, generate one for each existing node with mgreplctl keygen, and set mgrepl.key_file and mgrepl.peers_file.';
+            HINT = 'Join a new node by address: SELECT mgrepl.join(''gcomm://host:port''). Unless its mgrepl.listen_address is on loopback, first set mgrepl.key_file = ''none'' there. To use keys, generate one for each existing node with mgreplctl keygen, and set mgrepl.key_file and mgrepl.peers_file.';
     END IF;
     RETURN cluster;
 END
@@ -171,6 +171,72 @@ REVOKE ALL ON FUNCTION mgrepl.invitation_seal(bytea, bytea, bytea, bytea) FROM P
 COMMENT ON FUNCTION mgrepl.invitation_seal(bytea, bytea, bytea, bytea) IS
 'internal: returns the seal of the answer to a joiner, or null if the joiner''s proof is wrong';
 
+CREATE FUNCTION mgrepl.invitation_password(token text) RETURNS text
+LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_invitation_password';
+REVOKE ALL ON FUNCTION mgrepl.invitation_password(text) FROM PUBLIC;
+COMMENT ON FUNCTION mgrepl.invitation_password(text) IS
+'internal: returns the SCRAM verifier of the temporary login of a token';
+
+CREATE FUNCTION mgrepl.invitation_begin_keys() RETURNS void
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_invitation_begin_keys';
+REVOKE ALL ON FUNCTION mgrepl.invitation_begin_keys() FROM PUBLIC;
+COMMENT ON FUNCTION mgrepl.invitation_begin_keys() IS
+'internal: gives the only node of a cluster without keys a key, and prepares it for joiners';
+
+-- The leader drops the logins of used and expired tokens (src/pg/access/upkeep.h).
+CREATE FUNCTION mgrepl.invitation_drop_login(node text) RETURNS void
+LANGUAGE plpgsql VOLATILE STRICT PARALLEL UNSAFE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+    login name;
+BEGIN
+    FOR login IN
+        SELECT r.rolname FROM mgrepl_admission.nodes n
+        JOIN pg_roles r ON r.rolname = 'mgrepl_join_' || left(encode(n.invitation, 'hex'), 16)
+        WHERE n.name = node
+    LOOP
+        EXECUTE format('DROP ROLE IF EXISTS %I', login);
+    END LOOP;
+END
+$$;
+REVOKE ALL ON FUNCTION mgrepl.invitation_drop_login(text) FROM PUBLIC;
+COMMENT ON FUNCTION mgrepl.invitation_drop_login(text) IS
+'internal: drops the temporary login of the present token of a node';
+
+CREATE FUNCTION mgrepl.invitation_add_login(node text, password text) RETURNS void
+LANGUAGE plpgsql VOLATILE STRICT PARALLEL UNSAFE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+    command text;
+BEGIN
+    -- A node with a later major version needs a dump.
+    FOR command IN
+        SELECT format(s.template, r.rolname, s.database) FROM pg_roles r, LATERAL (
+            VALUES ('ALTER ROLE %I BYPASSRLS', ''::name, r.rolbypassrls),
+                   ('GRANT pg_read_all_data TO %I', '', pg_has_role(r.oid, 'pg_read_all_data', 'USAGE'))
+            UNION ALL
+            SELECT 'GRANT ' || p || ' ON DATABASE %2$I TO %1$I', d.datname, has_database_privilege(r.oid, d.oid, p)
+            FROM unnest('{CONNECT,TEMP}'::text[]) p, pg_database d
+            JOIN pg_replication_origin o ON o.roname ~ format('^mgrepl_db_[0-9]+_%s$', d.oid)
+        ) s (template, database, is_done)
+        WHERE r.rolname = 'mgrepl_transfer' AND NOT s.is_done
+    LOOP
+        EXECUTE command;
+    END LOOP;
+    SELECT format('CREATE ROLE %I LOGIN REPLICATION PASSWORD %L VALID UNTIL %L IN ROLE mgrepl_transfer',
+                  'mgrepl_join_' || left(encode(n.invitation, 'hex'), 16), password, to_json(n.until) #>> '{}')
+    INTO STRICT command FROM mgrepl_admission.nodes n WHERE n.name = node;
+    EXECUTE command;
+END
+$$;
+REVOKE ALL ON FUNCTION mgrepl.invitation_add_login(text, text) FROM PUBLIC;
+COMMENT ON FUNCTION mgrepl.invitation_add_login(text, text) IS
+'internal: creates the temporary login of the present token of a node';
+
 -- A token consists of a secret, addresses, and the database, which may be the only one that
 -- pg_hba.conf lets the new node connect to (omitted if a line of text cannot hold its name).
 -- src/sst/invitation.h describes the protocol.
@@ -180,8 +246,9 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 #variable_conflict use_column
 DECLARE
-    cluster_uuid text := mgrepl.admission_cluster();
+    cluster_uuid text;
     token text;     -- must not be used in a query: some servers log parameters
+    password text;
     invitation_id bytea;
     encrypted_verifier bytea;
     addresses text;
@@ -198,7 +265,16 @@ BEGIN
         RAISE 'a node named "%" is a member already', invite.name USING ERRCODE = 'duplicate_object',
             HINT = 'Choose another name. To replace that node, stop its server first; the new node takes over its votes.';
     END IF;
+
+    -- A cluster that began on loopback has no keys.  It can get them while that locks no node out.
+    IF current_setting('mgrepl.key_file') = '' AND NOT EXISTS (SELECT FROM mgrepl.known_keys())
+        AND current_database() = current_setting('mgrepl.database')
+        AND (SELECT count(*) FROM mgrepl.members) = 1 AND (SELECT count(*) FROM mgrepl.member_health) = 1 THEN
+        PERFORM mgrepl.invitation_begin_keys();
+    END IF;
+    cluster_uuid := mgrepl.admission_cluster();
     PERFORM mgrepl.admission_list();
+    PERFORM mgrepl.invitation_drop_login(invite.name);
     DELETE FROM mgrepl_admission.nodes n WHERE n.cluster <> cluster_uuid OR (n.key IS NULL AND n.until < clock_timestamp());
     IF (SELECT count(*) FROM mgrepl.known_keys()) + (SELECT count(*) FROM mgrepl_admission.nodes n WHERE n.key IS NULL) >= 60 THEN
         RAISE 'too many node keys' USING ERRCODE = 'program_limit_exceeded',
@@ -225,7 +301,14 @@ BEGIN
         verifier = EXCLUDED.verifier, until = EXCLUDED.until;
     SELECT string_agg(m.sql_address, ',' ORDER BY m.is_self DESC, m.id) INTO addresses
     FROM mgrepl.members m WHERE m.role = 'data' AND m.sql_address <> '';
-    RETURN token || '@' || addresses || coalesce('/' || substring(current_database() FROM '^[[:alnum:]_.-]+$'), '');
+    token := token || '@' || addresses || coalesce('/' || substring(current_database() FROM '^[[:alnum:]_.-]+$'), '');
+
+    -- An arbitrator gets no login, which would let it copy the data.
+    IF NOT arbitrator AND to_regrole('mgrepl_transfer') IS NOT NULL THEN
+        password := mgrepl.invitation_password(token);
+        PERFORM mgrepl.invitation_add_login(invite.name, password);
+    END IF;
+    RETURN token;
 END
 $$;
 REVOKE ALL ON FUNCTION mgrepl.invite(text, interval, boolean) FROM PUBLIC;
@@ -321,6 +404,7 @@ BEGIN
     IF EXISTS (SELECT FROM mgrepl.members m WHERE m.name = expel.name) THEN
         PERFORM mgrepl.take_turn_to_expel(expel.name);
     END IF;
+    PERFORM mgrepl.invitation_drop_login(expel.name);
     INSERT INTO mgrepl_admission.nodes AS n (cluster, name, key)
     SELECT cluster_uuid, k.key, 'expelled' FROM (
         SELECT k.key FROM mgrepl.known_keys() k WHERE k.name = expel.name UNION
@@ -362,4 +446,4 @@ AS $$
         FROM pg_roles WHERE rolname = session_user)
 $$;
 COMMENT ON FUNCTION mgrepl.transfer_files() IS
-'internal, for mgreplctl join: the configuration files in the data directory; the content of a directory is null';
+'internal, for joiners: the configuration files in the data directory; the content of a directory is null';

@@ -12,7 +12,7 @@ BEGIN
         FROM (SELECT 'n', n.nspowner, 'CREATE ON SCHEMA mgrepl' FROM pg_catalog.pg_namespace n WHERE n.nspname = 'mgrepl'
               UNION ALL
               SELECT 'f', p.proowner, pg_catalog.format('ALL ON ROUTINE %s', p.oid::pg_catalog.regprocedure)
-              FROM pg_catalog.pg_proc p WHERE p.pronamespace = 'mgrepl'::pg_catalog.regnamespace AND (p.proname ~ '^(group_ddl|convert)_' OR p.proname IN (
+              FROM pg_catalog.pg_proc p WHERE p.pronamespace = 'mgrepl'::pg_catalog.regnamespace AND (p.proname ~ '^(group_ddl|convert|invitation)_' OR p.proname IN (
                   'add_group', 'alter_group', 'analyze_later', 'analyze_shards', 'check_group_enums', 'check_recreation', 'conninfo_options',
                   'copy_to_groups', 'create_group_schema', 'create_shards', 'current_groups', 'drop_group',
                   'fill_reference', 'group_probe', 'group_report', 'group_report_refresh', 'group_sizes', 'groups_setup',
@@ -37,7 +37,7 @@ BEGIN
                   'fact_rows', 'facts', 'gcache_freeze', 'gcache_unfreeze', 'install_capture', 'invite', 'join', 'known_keys', 'leave',
                   'request_turn', 'take_turn_to_expel',
                   'await_fact', 'next_key', 'password_create', 'rotate_key_step', 'rotate_password', 'secret_facts',
-                  'invitation_create', 'invitation_seal', 'is_symlink', 'make_database', 'mark', 'rebuild', 'run_as_owner', 'stat_reset',
+                  'is_symlink', 'make_database', 'mark', 'rebuild', 'run_as_owner', 'stat_reset',
                   'foreign_paths', 'readmit', 'resume', 'store_key',
                   'accept_log_loss', 'close_idle_session',
                   'group_condition_report', 'group_conditions_read', 'group_conditions_refresh',

@@ -127,7 +127,7 @@ append_to_file("$dir/pgbackrest.conf",
 	"[$_]\npg1-path=$dir/$_\npg1-port=$port{$_}\npg1-socket-path=$dir\n") for qw(a b);
 
 my ($token) = must(qw(mgreplctl init --node-name=a --invite=b), member('a'),
-	qw(-- --no-sync --wal-segsize=1 --auth-local=trust)) =~ /mgreplctl join (\S+)$/m;
+	qw(-- --no-sync --wal-segsize=1 --auth-local=trust)) =~ /(mgrepl\d:\S+)$/m;
 must(stanza('a', 'stanza-create'));
 must(qw(mgreplctl join), $token, member('b'));
 must(stanza('b', 'stanza-create'));

@@ -114,6 +114,7 @@ which has the extension but is not the main database.  A test that needs somethi
   prepared_transactions => ''   bootstrap() decides whether clients may prepare transactions
   fixed_leader => 1      the leadership does not follow a sole writer
   keys => 0              no node keys, except those that the test configures
+  transfer_role => 1     transfers use the role and the TLS of bootstrap(), not the superuser
   checksums => 0         no data checksums, although initdb enables them from PostgreSQL 18 on
   hba => '...'           the first lines of pg_hba.conf
 
@@ -178,6 +179,7 @@ sub _configuration
 		quorum    => $p{quorum} // 'voters',
 		main      => $p{main} // ($databases eq '' ? 'postgres' : 'main'),
 		keys      => $p{keys} // 1,
+		transfer_role => $p{transfer_role},
 		prepared_transactions => $p{prepared_transactions} // 'on',
 		database  => 'postgres');
 }
@@ -282,6 +284,7 @@ sub _configure
 {
 	my ($self, $i, %p) = @_;
 	my $conf = $base_conf . "mgrepl.database = '$self->{main}'\n";
+	$conf .= "mgrepl.sst_conninfo = 'user=$superuser sslmode=prefer'\n" if !$self->{transfer_role};
 	$conf .= $memory_conf if $ENV{MG_IN_MEMORY} && !$INC{'MgNetns.pm'};
 	$conf .= "mgrepl.$_ = '$self->{$_}'\n" for grep { $self->{$_} ne '' } qw(mode databases quorum prepared_transactions);
 	if ($self->{keys})
@@ -388,7 +391,6 @@ sub tool
 # Settings with which a node can give and take snapshots: it must be reached by TCP.
 our $transfer_conf = qq{
 listen_addresses = '127.0.0.1'
-mgrepl.sst_conninfo = 'user=${superuser}'
 };
 
 # Tells a node to join with a snapshot and waits until it has it; the server restarts meanwhile.

@@ -233,7 +233,7 @@ sub new
 		$self->place(1), '--node-name=n1',
 		$self->others(1) ? '--invite=' . join(',', map { "n$_" } $self->others(1)) : (),
 		qw(-- --no-sync), $self->{remote_logins} ? '--auth=trust' : '--auth-local=trust')
-	  =~ /join (\S+)/g;
+	  =~ /(mgrepl\d:\S+)/g;
 	mkdir $volume or croak "$volume: $!";
 	$self->sql(1, "CREATE TABLESPACE volume LOCATION '$volume'; SET default_tablespace = volume;
 		$MgLoad::tables");

@@ -25,7 +25,7 @@ prepare_guide()
 # Prints the token of the last invitation of a node.
 token_of()
 {
-	grep -A 1 "^To add node \"$1\"" "$work/transcript" | awk '/ join / {t = $4} END {print t}'
+	grep -A 3 "^To add node \"$1\"" "$work/transcript" | awk '/^  mgrepl[0-9]:/ {t = $1} END {print t}'
 }
 
 has_shown_output() { perl test/packaging/transcript compare "$1/shown" "$1/actual"; }
@@ -37,7 +37,7 @@ run_step()
 
 	machine=$(<"$1/machine") command=$(<"$1/command")
 	[ "$(<"$1/section")" != Upgrade ] || directory=/packages/next
-	[[ $command != *TOKEN_* ]] || command=${command/TOKEN_${machine^}/"$(token_of "$machine")"}
+	[[ $command != *--token=-* ]] || command="echo '$(token_of "$machine")' | $command"
 	while :; do
 		status=0
 		on "${machine_of[$machine]}" "cd $directory; $command" >"$1/actual" 2>&1 || status=$?

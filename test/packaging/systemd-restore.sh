@@ -102,10 +102,11 @@ pause_writes()
 # Runs the printed command for a node on its machine.
 run_printed_join()			# N NAME
 {
-	local join
+	local join token
 
 	join=$(grep -A 1 "^To add node \"$2\"" "$work/restore" | grep 'sudo mgreplctl join .* --replace') &&
-		on "$1" "$join"
+		token=$(grep -A 3 "^To add node \"$2\"" "$work/restore" | grep -o 'mgrepl[0-9]:[^ ]*') &&
+		on "$1" "echo '$token' | $join"
 }
 
 has_expected_rows()

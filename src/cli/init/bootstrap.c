@@ -123,11 +123,16 @@ init_find_unfinished(const init_plan *p)
 static bool
 create_cluster(const init_plan *p, PGconn *conn)
 {
-	char		limit[64];
-
-	snprintf(limit, sizeof(limit), "SET statement_timeout = '%ds'", p->node.server.timeout_s);
-	return mark_unfinished(p) && cli_execute(conn, limit) && !cli_interrupted &&
+	char	   *timeout = psprintf("%ds", p->node.server.timeout_s);
+	PGresult   *set = cli_query(conn, "SELECT set_config('statement_timeout', $1, false),"
+								" set_config('mgrepl.transfer_networks', $2, false)", 2,
+								(const char *const[]) {timeout, p->networks});
+	bool		good = set != NULL && mark_unfinished(p) && !cli_interrupted &&
 		cli_execute(conn, "SELECT mgrepl.bootstrap()");
+
+	PQclear(set);
+	free(timeout);
+	return good;
 }
 
 static bool

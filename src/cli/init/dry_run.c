@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-#include "cli/access.h"
+#include "sst/login.h"
 
 static void
 print_settings(const conf *settings)
@@ -35,19 +35,27 @@ static bool
 print_preparation(const init_plan *p, PGconn *conn)
 {
 	char		n_databases[2];
-	char		ssl[CLI_TEXT_MAX];
-	char		hba_file[CLI_TEXT_MAX];
 
 	if (!cli_value(conn, "SELECT count(*) FROM pg_database WHERE datname = $1", p->database,
-				   n_databases, sizeof(n_databases)) ||
-		!init_show(conn, "ssl", ssl) || !init_show(conn, "hba_file", hba_file))
+				   n_databases, sizeof(n_databases)))
 		return false;
 	if (n_databases[0] == '0')
 		cli_say("  create database \"%s\"", p->database);
-	if (p->requires_tls && strcmp(ssl, "off") == 0)
-		cli_say("  enable TLS, with a self-signed certificate if the server has none");
-	cli_say("  create role " ACCESS_ROLE ", and admit it from %s in \"%s\"", p->networks, hba_file);
 	cli_say("  create the node's key");
+	return true;
+}
+
+static bool
+print_transfers(const init_plan *p, PGconn *conn)
+{
+	char		hba_file[CLI_TEXT_MAX];
+
+	if (!init_show(conn, "hba_file", hba_file))
+		return false;
+	if (p->enables_tls)
+		cli_say("  enable TLS, with a self-signed certificate if the server has none");
+	cli_say("  create role " MG_TRANSFER_ROLE ", and admit it from %s in \"%s\"", p->networks,
+			hba_file);
 	return true;
 }
 
@@ -74,7 +82,7 @@ init_print_changes(const init_plan *p, PGconn *conn)
 	print_settings(&p->node.settings);
 	cli_say("  restart the server, which ends all sessions%s",
 			p->skips_checksums ? "" : ", and enable data checksums meanwhile");
-	if (!print_databases(p, conn))
+	if (!print_databases(p, conn) || !print_transfers(p, conn))
 		return false;
 	print_bootstrap(p);
 	return true;

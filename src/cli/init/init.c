@@ -2,7 +2,7 @@
  * cli/init/init.c - creates the first node of a cluster, or converts an existing server into it.
  *
  * A new server is created and started first, so that both cases take the same path: inspect the
- * running server, add the role, restart with the new settings, and bootstrap.  Every step can be
+ * running server, restart with the new settings, and call mgrepl.bootstrap().  Every step can be
  * repeated, so the command can be run again after a failure.  If the server cannot serve with the
  * new settings, it gets the previous ones back.  After any other failure it serves outside a
  * cluster, and its clients are spared a second restart.
@@ -14,8 +14,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/access.h"
-#include "cli/certificate.h"
 #include "cli/checksums.h"
 #include "cli/init/bootstrap.h"
 #include "cli/init/dry_run.h"
@@ -75,7 +73,7 @@ create_database(const init_plan *p, PGconn *conn)
 		(sql[0] == '\0' || cli_execute(conn, sql));
 }
 
-/* The server generates a key by itself, but not on a loopback address.  Invitations need one. */
+/* The server generates a key by itself, but on a loopback address only for its first invitation. */
 static bool
 create_key(const cli_server *server)
 {
@@ -86,17 +84,6 @@ create_key(const cli_server *server)
 
 	explicit_bzero(secret, sizeof(secret));
 	return code == CLI_DONE;
-}
-
-static bool
-set_up_transfers(init_plan *p, PGconn *conn)
-{
-	const cli_server *server = &p->node.server;
-	char		hba_file[CLI_TEXT_MAX];
-
-	return (!p->requires_tls || cli_certificate_for_server(&p->node, conn)) &&
-		cli_access_create(server, conn, p->networks, p->requires_tls) &&
-		init_show(conn, "hba_file", hba_file) && cli_access_install(server, hba_file);
 }
 
 /* Completes the plan, and checks it.  A dry run prints it in spite of obstacles. */
@@ -121,10 +108,7 @@ prepare(init_plan *p)
 		PQfinish(conn);
 		return good ? CLI_DONE : CLI_REFUSED;
 	}
-	good = create_database(p, conn);
-	PQfinish(conn);
-	conn = good ? init_connect(p, p->database, false) : NULL;
-	good = conn != NULL && set_up_transfers(p, conn) && create_key(&p->node.server);
+	good = create_database(p, conn) && create_key(&p->node.server);
 	PQfinish(conn);
 	return good ? CLI_DONE : CLI_FAILED;
 }
@@ -305,7 +289,7 @@ run_init(cli_target *target, const char *const *args)
 	}
 	if (!cli_setup_check_address(&p.node) ||
 		!init_plan_each_invited(&p, check_invited, p.node.name) ||
-		!cli_access_check_networks(p.networks))
+		!cli_check_networks(p.networks))
 		return cli_usage();
 	if (!cli_server_locate(server, p.node.pgdata) || !init_plan_add_http_settings(&p))
 		return CLI_USAGE;
@@ -322,8 +306,9 @@ run_init(cli_target *target, const char *const *args)
 const cli_command cli_init_command = {
 	"init", "creates the first node, or converts a server into it",
 	"--listen-address=HOST[:PORT] [OPTIONS] [-- OPTIONS OF initdb]",
-	"Configures the server, adds a role and pg_hba.conf entries for state transfers, restarts "
-	"the server and bootstraps a cluster. Then prints the command for each invited node.",
+	"Configures and restarts the server, and calls mgrepl.bootstrap(), which adds a role and "
+	"pg_hba.conf entries for state transfers. Then prints the command and the token for each "
+	"invited node.",
 	.options = CLI_OPTIONS(
 		{"pgdata=DIR", 'D', "a server's data directory, or an absent or empty one (default: "
 			"PGDATA, else that of the only Debian cluster)",.text = &cli_setup_given.pgdata},

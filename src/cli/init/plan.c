@@ -6,12 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/access.h"
-#include "cli/certificate.h"
 #include "cli/checksums.h"
-#include "cli/tls.h"
 #include "core/address.h"
 #include "core/text.h"
+#include "sst/login.h"
 
 /* ---- sessions ---- */
 
@@ -231,37 +229,31 @@ add_server_settings(init_plan *p, PGconn *conn)
 		(strtol(value, NULL, 10) >= 2 || cli_setup_default(node, "max_wal_senders", "10"));
 }
 
-/* Transfers require TLS, unless the server was built without it or --set decides otherwise. */
+/*
+ * Predicts the choice of mgrepl.bootstrap(), which also turns ssl on.  Before that, the server may
+ * lack a certificate, and would not start with "--set=ssl=on".
+ */
 static bool
-choose_tls(init_plan *p, PGconn *conn)
+predict_tls(init_plan *p, PGconn *conn)
 {
-	cli_setup  *node = &p->node;
-	char		library[CLI_TEXT_MAX];
-	bool		tls;
+	const char *ssl = conf_get(&p->node.settings, "ssl");
+	const char *conninfo = conf_get(&p->node.settings, "mgrepl.sst_conninfo");
+	char		enables[2];
 
-	if (!init_show(conn, "ssl_library", library))
+	if (!cli_value(conn, "SELECT $1::boolean AND current_setting('ssl_library') <> ''"
+				   " AND current_setting('ssl') = 'off'", ssl != NULL ? ssl : "on", enables,
+				   sizeof(enables)))
 		return false;
-	tls = library[0] != '\0' && !cli_certificate_is_declined(node);
-	if (!cli_setup_default(node, "mgrepl.sst_conninfo",
-						   tls ? ACCESS_CONNINFO " " TLS_BOUND_OPTIONS : ACCESS_CONNINFO))
-		return false;
-	if (!tls)
-		cli_error("warning: state transfers are not encrypted, because %s",
-				  library[0] != '\0' ? "ssl is off" : "this PostgreSQL was built without TLS");
-	else if (!cli_tls_is_required(conf_get(&node->settings, "mgrepl.sst_conninfo")))
-	{
-		cli_error("warning: the specified mgrepl.sst_conninfo permits unencrypted state transfers");
-		tls = false;
-	}
-	p->requires_tls = tls;
-	return true;
+	p->enables_tls = enables[0] == 't' &&
+		(conninfo == NULL || !mg_transfer_permits_plaintext(conninfo));
+	return ssl == NULL || !p->enables_tls || conf_set(&p->node.settings, "ssl", NULL);
 }
 
 bool
 init_plan_complete(init_plan *p, PGconn *conn)
 {
 	if (!choose_further_databases(p, conn) || !choose_database(p, conn) ||
-		!init_plan_add_own_settings(p) || !add_server_settings(p, conn) || !choose_tls(p, conn))
+		!init_plan_add_own_settings(p) || !add_server_settings(p, conn) || !predict_tls(p, conn))
 		return false;
 	p->skips_checksums = p->skips_checksums || !cli_checksums_suit_init(conn);
 	return true;

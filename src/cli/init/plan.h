@@ -21,7 +21,7 @@ typedef struct init_plan
 	char		options[CLI_TEXT_MAX];	/* describes the command line, to recognize a repetition */
 	bool		is_dry_run;
 	bool		skips_checksums;	/* the restart does not enable them */
-	bool		requires_tls;	/* for state transfers */
+	bool		enables_tls;	/* mgrepl.bootstrap() will turn ssl on */
 } init_plan;
 
 /*

@@ -10,10 +10,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/access.h"
 #include "cli/command.h"
+#include "cli/invite.h"
 #include "cli/maintenance/group_role.h"
 #include "cli/maintenance/member.h"
+#include "sst/login.h"
 
 #define NAME_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-"
 #define ADMISSION_MS	5000	/* for the members to reload their access rules */
@@ -51,7 +52,7 @@ static const char query_cluster_sql[] =
 "  ELSE address || '/' || (SELECT min(n) FROM generate_series(0, 128) n"
 "   WHERE host(netmask(set_masklen(netmask::inet, least(n, masklen(netmask::inet))))) = netmask)"
 "  END, ', '), 'samenet') FROM pg_hba_file_rules"
-"  WHERE user_name = '{+" ACCESS_ROLE "}' AND auth_method <> 'reject')"
+"  WHERE user_name = '{+" MG_TRANSFER_ROLE "}' AND auth_method <> 'reject')"
 " FROM pg_database d WHERE datname = current_database()";
 enum
 {
@@ -293,7 +294,7 @@ check_usage(const char *name)
 			 (given.database[0] == '\0' || strlen(given.database) >= CLI_NAME_BYTES))
 		cli_error("--group-database needs a name of 1 to %d bytes", CLI_NAME_BYTES - 1);
 	else
-		return given.networks == NULL || cli_access_check_networks(given.networks);
+		return given.networks == NULL || cli_check_networks(given.networks);
 	return false;
 }
 

@@ -11,9 +11,9 @@
 
 #include "cli/maintenance/hba.h"
 #include "cli/maintenance/member.h"
-#include "cli/tls.h"
 #include "sst/donor.h"
 #include "sst/invitation.h"
+#include "sst/tls.h"
 
 static const char role_sql[] =
 "SELECT 'shards_' || CASE WHEN $1::text COLLATE \"C\" ~ '^[a-z0-9_]{1,56}$' THEN $1"
@@ -112,7 +112,7 @@ make_conninfo(PGconn *conn, const cli_group_plan *plan, const mg_login *login,
 					   "user", login->role, "password", login->password, NULL});
 	to[0] = '\0';
 	good = text != NULL && cli_append(to, CLI_TEXT_MAX, "%s%s", text,
-									  *PQgetvalue(row, 0, 2) == 't' ? " " TLS_BOUND_OPTIONS : "");
+									  *PQgetvalue(row, 0, 2) == 't' ? " " MG_TLS_BOUND_OPTIONS : "");
 	if (!good)
 		cli_error("could not build the group's connection string");
 	free(text);

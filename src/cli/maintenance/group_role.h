@@ -24,7 +24,7 @@ typedef struct cli_group_plan
 {
 	const char *database;
 	const char *locale;			/* a value of CLI_LOCALE_SQL, or NULL for the cluster's default */
-	const char *networks;		/* of the query nodes, as cli_access_check_networks() accepts */
+	const char *networks;		/* of the query nodes, as cli_check_networks() accepts */
 	const char *purpose;		/* the role's comment */
 } cli_group_plan;
 

@@ -10,9 +10,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cli/access.h"
-#include "cli/certificate.h"
-#include "cli/tls.h"
 #include "sst/data_files.h"
 
 static const char *
@@ -214,41 +211,37 @@ cli_files_copy(cli_restore *p, const char *directory)
 
 /* ---- configuration ---- */
 
-/* The node needs a certificate only as a donor, so a failure does not discard the copy. */
-static void
-provide_certificate(cli_restore *p)
-{
-	if (cli_tls_is_required(cli_saved_get(&p->saved, "mgrepl.sst_conninfo", "")) &&
-		(cli_certificate_is_declined(&p->node) || !cli_certificate_for_copy(&p->node)))
-		cli_error("warning: other nodes can join only if this one has a certificate and ssl = on");
-}
-
-/* A copy's hba_file may be an absolute path, and then it is the original's file. */
+/*
+ * The configuration can name a certificate that this machine lacks, and the server would not start.
+ * With the default names, it creates one if the cluster requires TLS.
+ */
 static bool
-owns_file(const cli_restore *p, const char *path)
+replace_missing_certificate(cli_restore *p)
 {
 	const cli_server *server = &p->node.server;
-	char		directory[CLI_PATH_MAX];
+	char		name[CLI_PATH_MAX];
+	char		path[CLI_PATH_MAX];
 
-	snprintf(directory, sizeof(directory), "%s", path);
-	return p->in_place || cli_server_is_debian(server) ||
-		cli_is_same_directory(dirname(directory), server->pgdata);
+	if (!cli_inherit_lookup(server, "ssl_cert_file", name))
+		return false;
+	if (strcmp(name, "server.crt") == 0 ||
+		access(name[0] == '/' ? name : cli_server_path(server, name, path), R_OK) == 0)
+		return true;
+	return cli_setup_default(&p->node, "ssl_cert_file", "server.crt") &&
+		cli_setup_default(&p->node, "ssl_key_file", "server.key") &&
+		conf_write(server->pgdata, &p->node.settings);
 }
 
+/* The server restores the transfer role's records by itself, once it is a member. */
 bool
 cli_files_configure(cli_restore *p, bool is_same_node)
 {
 	const cli_server *server = &p->node.server;
-	char		hba_file[CLI_PATH_MAX];
 
-	if (!cli_inherit_saved(&p->saved, is_same_node, &p->node) ||
-		!conf_make_own(server->pgdata, &p->node.settings, "pgsql_tmp.mgrepl",
-					   cli_server_is_debian(server)) ||
-		!cli_inherit_lookup(server, "hba_file", hba_file) ||
-		(owns_file(p, hba_file) && !cli_access_install(server, hba_file)))
-		return false;
-	provide_certificate(p);
-	return !cli_interrupted;
+	return cli_inherit_saved(&p->saved, is_same_node, &p->node) &&
+		conf_make_own(server->pgdata, &p->node.settings, "pgsql_tmp.mgrepl",
+					  cli_server_is_debian(server)) &&
+		replace_missing_certificate(p) && !cli_interrupted;
 }
 
 /* ---- failed attempts ---- */

@@ -14,7 +14,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cli/access.h"
 #include "cli/identity.h"
 #include "cli/invite.h"
 #include "cli/restore/archive.h"
@@ -22,6 +21,7 @@
 #include "cli/restore/gaps.h"
 #include "cli/restore/local_node.h"
 #include "cli/restore/members.h"
+#include "cli/restore/password.h"
 #include "cli/restore/recovery.h"
 #include "cli/restore/sharding.h"
 #include "cli/supervisor.h"
@@ -211,8 +211,8 @@ check_plan(attempt *a)
 	if (!cli_members_find(p, &a->members) || !cli_gaps_survey(p) ||
 		(!p->has_target && !cli_gaps_check(p)))
 		return CLI_REFUSED;
-	a->has_password = cli_access_read_password(a->server->pgdata, &a->login) ||
-		cli_access_read_password(p->backup, &a->login);
+	a->has_password = cli_password_read(a->server->pgdata, &a->login) ||
+		cli_password_read(p->backup, &a->login);
 	code = connect_to_source(a);
 	if (code == CLI_DONE && !check_local_archiving(a))
 		return CLI_REFUSED;
@@ -436,7 +436,7 @@ form_cluster(attempt *a)
 	bool		is_formed = conn != NULL && mark_as_replacement(a) &&
 		cli_recovery_bootstrap(a->plan, conn, address);
 	bool		good = is_formed &&
-		(!a->has_password || cli_access_set_password(a->server, conn, &a->login));
+		(!a->has_password || cli_password_set(a->server, conn, &a->login));
 
 	if (good)
 		print_remarks(a, conn);

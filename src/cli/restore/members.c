@@ -7,7 +7,7 @@
 
 #include <stdlib.h>
 
-#include "cli/access.h"
+#include "cli/restore/password.h"
 #include "core/address.h"
 #include "core/branch.h"
 #include "host/log/home.h"
@@ -108,17 +108,19 @@ log_in(const cli_restore *p, const cli_old_members *members, const char *host, c
 		.application = p->target.application,.scope = CLI_MAIN_ONLY};
 	PGconn	   *conn = NULL;
 	mg_login	login;
+	char	   *options;
 
 	if (target.user != NULL)
 		return cli_connect(&target);
-	target.conninfo = cli_saved_get(members->config, "mgrepl.sst_conninfo", "");
-	if (target.conninfo[0] == '\0')
-		target.conninfo = NULL;
+	options = mg_transfer_options(p->backup,
+								  cli_saved_get(members->config, "mgrepl.sst_conninfo", ""));
+	target.conninfo = options[0] != '\0' ? options : NULL;
 	for (size_t i = 0; conn == NULL && i < sizeof(directories) / sizeof(directories[0]); i++)
 	{
-		target.password = cli_access_read_password(directories[i], &login) ? login.password : NULL;
+		target.password = cli_password_read(directories[i], &login) ? login.password : NULL;
 		conn = cli_connect(&target);
 	}
+	free(options);
 	return conn;
 }
 

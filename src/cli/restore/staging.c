@@ -6,9 +6,9 @@
  */
 #include "cli/restore/staging.h"
 
-#include "cli/access.h"
 #include "cli/identity.h"
 #include "cli/invite.h"
+#include "cli/restore/password.h"
 #include "cli/restore/recovery.h"
 #include "cli/restore/sharding.h"
 #include "core/address.h"
@@ -157,12 +157,12 @@ static bool
 replace_credentials(const cli_restore *p, PGconn *conn)
 {
 	mg_login	old;
-	bool		has_password = cli_access_read_password(p->node.server.pgdata, &old);
+	bool		has_password = cli_password_read(p->node.server.pgdata, &old);
 	const char *sql = "SELECT DISTINCT format('SELECT mgrepl.expel(%L)', name)"
 		" FROM mgrepl.known_keys() WHERE NOT own AND name <> current_setting('mgrepl.node_name')";
 
 	return cli_execute_rows(conn, cli_query(conn, sql, 0, NULL)) &&
-		(!has_password || cli_access_set_password(&p->node.server, conn, NULL));
+		(!has_password || cli_password_set(&p->node.server, conn, NULL));
 }
 
 static bool

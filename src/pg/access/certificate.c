@@ -20,6 +20,7 @@
 #include "pg/config/files.h"
 #include "pg/util/clock.h"
 #include "pg/util/guc.h"
+#include "sst/login.h"
 
 #define CERT_FILE		"server.crt"
 #define KEY_FILE		"server.key"
@@ -195,4 +196,22 @@ mgrepl_certificate_provide(MgCertificateOccasion occasion)
 	if (!has_ssl(mgrepl_config_read_all(), true))
 		mgrepl_config_alter("ssl", "on");
 	return true;
+}
+
+static bool
+is_lost(const char *setting, const char *name)
+{
+	struct stat st;
+
+	return strcmp(GetConfigOption(setting, false, false), name) == 0 &&
+		lstat(name, &st) != 0 && errno == ENOENT;
+}
+
+void
+mgrepl_certificate_replace_lost(void)
+{
+	if (strcmp(GetConfigOption("ssl", false, false), "on") == 0 &&
+		is_lost("ssl_cert_file", CERT_FILE) && is_lost("ssl_key_file", KEY_FILE) &&
+		mg_transfer_requires_tls("."))
+		generate();
 }

@@ -25,4 +25,10 @@ extern const char *mgrepl_certificate_obstacle(MgCertificateOccasion occasion);
  */
 extern bool mgrepl_certificate_provide(MgCertificateOccasion occasion);
 
+/*
+ * From _PG_init.  Creates the certificate again if the cluster requires TLS and the server would
+ * not start because both default files are missing, as after the restore of a backup.
+ */
+extern void mgrepl_certificate_replace_lost(void);
+
 #endif							/* MGREPL_ACCESS_CERTIFICATE_H */

@@ -24,17 +24,20 @@
 #include "host/net/credentials.h"
 #include "host/net/curve.h"
 #include "host/os/program.h"
+#include "pg/access/arrival.h"
+#include "pg/access/first_node.h"
 #include "pg/admin/admission.h"
 #include "pg/admin/own_key.h"
 #include "pg/node/error.h"
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
 #include "pg/sst/inherit.h"
-#include "pg/sst/sst.h"
+#include "pg/submit/wait.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
 #include "sst/invitation.h"
 
+PG_FUNCTION_INFO_V1(mgrepl_invitation_begin_keys);
 PG_FUNCTION_INFO_V1(mgrepl_next_key);
 
 #define TAKEN_MS	60000
@@ -211,94 +214,77 @@ accept_anew(PGconn *conn, const mg_token *token, uint8_t key[MG_KEY_BYTES], mg_a
 	return mg_invitation_accept(conn, token, key, admission, trouble);
 }
 
-/*
- * The transfer password may have been replaced since this node was expelled.  A token of mgreplctl
- * has a login of its own.  If that fails too, `trouble` describes the first attempt.
- */
-static PGconn *
-connect_to_member(const char *address, const mg_token *token, mg_trouble *trouble)
+static void
+refuse_admission(const mg_trouble *trouble, bool has_reached)
 {
-	PGconn	   *conn = mgrepl_sst_connect(address, false, trouble);
-	mg_trouble	ignored;
-	mg_login	login;
-
-	if (conn != NULL)
-		return conn;
 	CHECK_FOR_INTERRUPTS();
-	mg_token_login(token, &login);
-	return mgrepl_sst_connect_with(psprintf("%s user=%s password=%s", mgrepl_sst_conninfo,
-											login.role, login.password),
-								   address, false, &ignored);
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("this node was not admitted: %s", trouble->error),
+			 has_reached ? errdetail("Its secret key is in file \"%s\".", mgrepl_own_key_path()) : 0,
+			 trouble->hint[0] != '\0' ? errhint("%s", trouble->hint) : 0));
 }
 
-/* False: `trouble` says why; *reached: by a server that has answered. */
-static bool
-ask(const char *address, const mg_token *token, uint8_t key[MG_KEY_BYTES], mg_admission *admission, mg_trouble *trouble, bool *reached)
+/* Connects to the first member in the token that admits this node's login. */
+static PGconn *
+connect_to_member(const mg_token *token, MgArrival *arrival)
 {
-	PGconn	   *volatile conn = connect_to_member(address, token, trouble);
-	volatile bool good = false;
-
-	*reached = conn != NULL;
-	if (conn == NULL)
-		return false;
-	PG_TRY();
-	{
-		good = accept_anew(conn, token, key, admission, trouble) &&
-			(admission->arbitrator || mgrepl_inherit_settings(conn, trouble));
-	}
-	PG_FINALLY();
-	{
-		PQfinish(conn);
-	}
-	PG_END_TRY();
-	return good;
-}
-
-static void
-redeem(mg_token *token, mg_admission *admission)
-{
-	char	   *rest = token->addresses;
-	char	   *address;
-	uint8_t		key[MG_KEY_BYTES];
+	char	   *rest = pstrdup(token->addresses);
+	PGconn	   *conn = NULL;
 	mg_trouble	trouble;
-	bool		good = false;
-	bool		reached = false;
 
-	provide_key(key);
-	mg_wait = wait_unless_cancelled;
-	while (!reached && (address = strsep(&rest, ",")) != NULL)
+	for (const char *address; conn == NULL && (address = strsep(&rest, ",")) != NULL;)
 	{
-		good = ask(address, token, key, admission, &trouble, &reached);
 		CHECK_FOR_INTERRUPTS();
+		conn = mgrepl_arrival_connect(address, token, arrival, &trouble);
 	}
-	explicit_bzero(token, sizeof(*token));
-	if (!good)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this node was not admitted: %s", trouble.error),
-				 reached ? errdetail("Its secret key is in file \"%s\".", mgrepl_own_key_path()) : 0,
-				 trouble.hint[0] != '\0' ? errhint("%s", trouble.hint) : 0));
+	if (conn == NULL)
+		refuse_admission(&trouble, false);
+	return conn;
 }
 
-/* It is used up, and good for this node's key still: the same can be said again. */
+/*
+ * Redeems the token, and takes the member's login and names.  After an error, the token stays valid
+ * for this node's key.
+ */
 static void
-require_same_names(const mg_admission *admission)
+settle_in(PGconn *conn, const mg_token *token, uint8_t key[MG_KEY_BYTES], MgArrival *arrival,
+		  mg_admission *admission)
 {
+	mg_trouble	trouble;
+
+	if (!accept_anew(conn, token, key, admission, &trouble) ||
+		!mgrepl_arrival_read_files(conn, arrival, &trouble))
+		refuse_admission(&trouble, true);
 	if (admission->arbitrator)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("this token is for an arbitrator, which has no data"),
 				 errhint("Run mgreplctl keygen --token on the arbitrator's host to create its keys.")));
-	if (strcmp(admission->name, mgrepl_node_name) != 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("this token is for a node named \"%s\", but this node is named \"%s\"", admission->name, mgrepl_node_name),
-				 errhint("Set mgrepl.node_name to the name in the token, restart the server, and try again.")));
-	if (strcmp(admission->cluster_name, mgrepl_cluster_name) != 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("the cluster is named \"%s\", but mgrepl.cluster_name is \"%s\"", admission->cluster_name, mgrepl_cluster_name),
-				 errhint("Set mgrepl.cluster_name to the cluster's name, restart the server, and try again.")));
+	mgrepl_arrival_take_names(admission);
+	mgrepl_arrival_install(arrival);
+}
+
+static void
+redeem(mg_token *token, mg_admission *admission)
+{
+	uint8_t		key[MG_KEY_BYTES];
+	MgArrival	arrival = {0};
+	PGconn	   *conn;
+
+	provide_key(key);
+	mg_wait = wait_unless_cancelled;
+	conn = connect_to_member(token, &arrival);
+	PG_TRY();
+	{
+		settle_in(conn, token, key, &arrival, admission);
+	}
+	PG_FINALLY();
+	{
+		PQfinish(conn);
+		explicit_bzero(token, sizeof(*token));
+	}
+	PG_END_TRY();
 }
 
 static void
@@ -406,19 +392,14 @@ mgrepl_own_key_come_in(char *text, void (*leave) (void))
 				 errmsg("invalid invitation token"),
 				 errdetail("The token is incomplete, was altered, or was created by a later version of mgrepl."),
 				 errhint("SELECT mgrepl.invite('%s') gives one, on any member.", mgrepl_node_name)));
-	if (token.database[0] != '\0' && strcmp(token.database, mgrepl_database) != 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("the cluster replicates the database \"%s\", but mgrepl.database is \"%s\"", token.database, mgrepl_database),
-				 errhint("Set mgrepl.database to the cluster's database and restart the server.")));
 	if (leave == NULL && mgrepl_node_takes_work())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this node is already in a cluster"),
 				 errhint("Call mgrepl.leave() first.")));
+	mgrepl_arrival_take_database(&token);
 	admission = palloc(sizeof(*admission));
 	redeem(&token, admission);
-	require_same_names(admission);
 	if (leave != NULL)
 		leave();
 
@@ -428,6 +409,26 @@ mgrepl_own_key_come_in(char *text, void (*leave) (void))
 	pg_atomic_write_u32(&mgrepl_shared->admission_changed, 1);
 	wait_for_provider();
 	return admission->addresses;
+}
+
+/* ---- the first invitation of a cluster without keys ---- */
+
+/* The key comes last, so that the next invitation repeats all steps after a failure. */
+Datum
+mgrepl_invitation_begin_keys(PG_FUNCTION_ARGS)
+{
+	int64		end_us = mgrepl_deadline(TAKEN_MS);
+	uint8_t		key[MG_KEY_BYTES];
+
+	mgrepl_require_loaded();
+	mgrepl_first_node_set_up();
+	provide_key(key);
+	pg_atomic_write_u32(&mgrepl_shared->admission_changed, 1);
+	wait_for_provider();
+	while (!mgrepl_node_takes_work() && !mgrepl_deadline_passed(end_us))
+		mgrepl_sleep(LOOK_MS, MG_WAIT_PROVIDER);
+	ereport(NOTICE, (errmsg("the cluster now has node keys, so nodes can join only with a token")));
+	PG_RETURN_VOID();
 }
 
 /* ---- replacing the key (sql/rotate.sql) ---- */

@@ -11,7 +11,8 @@
  * An invitation brings the keys of the others.  They lie beside it: the cluster's own list
  * (pg/admin/admission.h) comes with the data, of which the copy may be older than that list.
  *
- * A server on loopback needs no key, and a cluster that has begun without keys goes on so.
+ * A server on loopback needs no key.  A cluster that has begun without keys goes on so, unless its
+ * only node invites another one.
  */
 #ifndef MGREPL_OWN_KEY_H
 #define MGREPL_OWN_KEY_H

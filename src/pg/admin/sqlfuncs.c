@@ -36,6 +36,8 @@
 #include "core/address.h"
 #include "core/wire.h"
 #include "host/os/build_id.h"
+#include "pg/access/arrival.h"
+#include "pg/access/first_node.h"
 #include "pg/admin/adopt.h"
 #include "pg/admin/condition_view.h"
 #include "pg/admin/health.h"
@@ -61,6 +63,7 @@
 #include "pg/submit/wait.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/util/names.h"
 #include "pg/util/run_as.h"
 #include "pg/util/waits.h"
 #include "pg/writeset/ready.h"
@@ -307,6 +310,15 @@ report_rank(const mg_branch *branch)
 						 "writes\" in the manual.")));
 }
 
+/* A cluster without keys is prepared by its first invitation. */
+static void
+prepare_for_joiners(void)
+{
+	mgrepl_names_change(mgrepl_cluster_database, mgrepl_database);	/* after a failed join */
+	if (mgrepl_own_key_path()[0] != '\0')
+		mgrepl_first_node_set_up();
+}
+
 /*
  * A table can be without its trigger if it was made while the extension was.  To make
  * triggers here would be wrong: the cluster begins before this transaction ends, and
@@ -331,6 +343,7 @@ mgrepl_bootstrap(PG_FUNCTION_ARGS)
 		refuse_old_prepared();
 		mgrepl_adopt_databases();
 		mgrepl_founding_record();
+		prepare_for_joiners();
 		mgrepl_commit_wait_for_outsiders();
 		mgrepl_adopt_check_main();
 	}
@@ -498,15 +511,19 @@ mgrepl_command_check_join(char *address)
 static Datum
 join(PG_FUNCTION_ARGS)
 {
+	char	   *address = PG_ARGISNULL(0) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(0));
+	bool		is_invited = address != NULL && mgrepl_own_key_is_token(address);
 	char	   *list;
 
 	command_prepare("mgrepl.join()");
-	list = prepare_join(PG_ARGISNULL(0) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(0)));
+	list = prepare_join(address);
 
 	/* A member of a superseded branch would otherwise stay with that branch's primary component. */
 	if (!PG_ARGISNULL(0) && mgrepl_condition_is_raised(MG_COND_OTHER_BRANCH))
 		leave_closed_cluster();
 	command_run(MG_COMMAND_JOIN, list);
+	if (is_invited)
+		mgrepl_arrival_record_members(list);
 	mgrepl_inherit_report();
 	if (!mgrepl_node_takes_work())
 		PG_RETURN_NULL();		/* a copy is on its way: the position is that of the data which it replaces */

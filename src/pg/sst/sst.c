@@ -39,12 +39,14 @@
 #include "pg/config/follow.h"
 #include "pg/node/shmem.h"
 #include "pg/sst/inherit.h"
+#include "pg/sst/options.h"
 #include "pg/sst/own_fit.h"
 #include "pg/sst/sst.h"
 #include "pg/sst/swap.h"
 #include "pg/storage/tablespaces.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/util/names.h"
 #include "pg/util/waits.h"
 
 #define CONNECT_MS		5000
@@ -90,7 +92,7 @@ mgrepl_sst_is_logical(void)
 PGconn *
 mgrepl_sst_connect(const char *sql_address, bool replication, mg_trouble *trouble)
 {
-	return mgrepl_sst_connect_with(mgrepl_sst_conninfo, sql_address, replication, trouble);
+	return mgrepl_sst_connect_with(mgrepl_sst_options(), sql_address, replication, trouble);
 }
 
 /* Combines the address and the connection string; the latter wins. */
@@ -139,7 +141,7 @@ mgrepl_sst_connect_with(const char *conninfo, const char *sql_address, bool repl
 			values[n++] = o->val;
 		}
 	keywords[n] = "dbname";
-	values[n++] = replication ? "replication" : mgrepl_database;	/* the names that a password file knows */
+	values[n++] = replication ? "replication" : mgrepl_cluster_database;	/* the names that a password file knows */
 	keywords[n] = "replication";
 	values[n++] = replication ? "true" : "false";
 	keywords[n] = values[n] = NULL;

@@ -59,7 +59,7 @@ sub place
 }
 
 my $init = MgCluster::tool('', qw(init --node-name=n1 --database=mgrepl), '--invite=n2,late', place(1));
-my ($token) = "$init->{out}$init->{err}" =~ /join (\S+)/ or BAIL_OUT("init: $init->{err}");
+my ($token) = "$init->{out}$init->{err}" =~ /(mgrepl\d:\S+)/ or BAIL_OUT("init: $init->{err}");
 my $join = MgCluster::tool('', 'join', $token, place(2));
 is($join->{exit}, 0, 'a cluster is created') or BAIL_OUT("join: $join->{err}");
 
@@ -143,7 +143,7 @@ my $login = q{SELECT rolpassword FROM pg_authid WHERE rolname = 'app'};
 sql(1, 'mgrepl', q{ALTER ROLE app PASSWORD 'old'});
 works('pg_dumpall --roles-only -f roles.sql');
 sql(1, 'mgrepl', q{ALTER SYSTEM SET mgrepl.sst_conninfo = 'user=app'}, 'SELECT pg_reload_conf()');
-MgCluster::wait_for('the reload', sub { sql(1, 'mgrepl', 'SHOW mgrepl.sst_conninfo') eq 'user=app' });
+MgCluster::wait_for('the reload', sub { sql(1, 'mgrepl', 'SHOW mgrepl.sst_conninfo') =~ /user=app/ });
 is(sql(1, 'mgrepl', q{ALTER ROLE app PASSWORD 'new'}), '', 'an administrator can change a password');
 my $password = sql(2, 'mgrepl', $login);
 like(shell('psql -Xq -f roles.sql'), qr/WARNING: .*role "app"/, 'a dump skips another transfer login');

@@ -39,11 +39,11 @@ sub restore
 		"--archive=$dir/$from.archive", @options ];
 }
 
-# Returns the tokens in the printed commands, by node name.
+# Returns the tokens that follow the printed commands, by node name.
 sub tokens
 {
 	my ($output) = @_;
-	return { $output =~ /^To add node "(\w+)".*\n.* join '?([^\s']+)'? --replace$/mg };
+	return { $output =~ /^To add node "(\w+)".*\n.* --replace\n.*\n  (\S+)$/mg };
 }
 
 sub rejoin { my ($name, $token) = @_; return must('join', $token, '--replace', '--pgdata=' . data($name)); }

@@ -38,7 +38,7 @@ sql('a', q{SELECT mgrepl.mark('good')});
 # The old cluster has a row that the backup lacks.
 sub prepare
 {
-	must('join', $printed =~ / join '?([^\s']+)/, '--replace', '--pgdata=' . data('b')) if $printed;
+	must('join', $printed =~ /(mgrepl\d:\S+)/, '--replace', '--pgdata=' . data('b')) if $printed;
 	$printed = undef;
 	rmtree([ map { glob data($_) . '/pgsql_tmp.mgrepl_kept.*' } qw(a b) ]);
 	sql('b', 'INSERT INTO t VALUES (2)');
@@ -66,7 +66,7 @@ sub after_success
 	cmp_ok($generation, '>', $before, 'each restore of the same backup takes a later generation');
 	is(sql('a', $rows, 'SHOW archive_mode'), "1\non", 'the node serves the restored data, and archives');
 	ok(scalar(() = glob data('a') . '/pgsql_tmp.mgrepl_kept.*/global/pg_control'), 'the old data is kept');
-	like($printed, qr/ join \S+ --replace$/m, 'the command for the other node is printed');
+	like($printed, qr/ join --token=- --start --replace$/m, 'the command for the other node is printed');
 	return like((try_sql('b', $rows))[1], qr/closed/, 'the other node is closed');
 }
 

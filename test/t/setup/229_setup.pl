@@ -44,6 +44,13 @@ sub run_on
 	return \%r;
 }
 
+# Returns a command that runs the printed one, with further options, and enters its token.
+sub typed
+{
+	my ($command, $token) = @_;
+	return ('sh', '-c', qq{echo "\$0" | $command "\$@"}, $token);
+}
+
 sub place
 {
 	my ($name) = @_;
@@ -103,8 +110,9 @@ system_or_bail(qw(pg_ctl -s stop -D), "$dir/a");
 system_or_bail(qw(pg_checksums --disable --no-sync), "$dir/a");
 run_on('a', qw(pg_ctl -s start -D), "$dir/a", '-l', "$dir/a/server.log");
 my $r = ends(run_on('a', @init), 0, qr/database "shop" is replicated/, 'init converts the server');
-my ($join_b, $join_c) = map { [split] } $r->{out} =~ /^  (mgreplctl join \S+)$/mg;
-ok($join_c, '... and prints a command for each node') or BAIL_OUT('no join commands');
+my ($join_b, $token_b, $join_c, $token_c) = $r->{out} =~ /^  (mgreplctl join .*)\n.*\n  (mgrepl3:\S+)$/mg;
+ok($token_c, '... and prints a command and a token for each node') or BAIL_OUT('no join commands');
+unlike($join_b, qr/mgrepl\d:/, '... but no token on a command line');
 is(sql('a', 'SHOW data_checksums'), 'on', '... and enables checksums');
 is(sql('a', 'SHOW mgrepl.http_address', 'SHOW mgrepl.http_port'), "$host_a\n5780",
 	"... and the HTTP endpoint, on the node's address");
@@ -115,9 +123,9 @@ ends(run_on('a', @init, '--database=postgres'), 5, qr/already belongs to a clust
 
 # ---- join ----
 my $logins = q{SELECT count(*) FROM pg_authid WHERE rolname ~ '^mgrepl_join_'};
-ends(run_on('b', 'mgreplctl', 'join', $join_b->[2] =~ s/:5432.*//r, place('b')),
+ends(run_on('b', 'mgreplctl', 'join', $token_b =~ s/:5432.*//r, place('b')),
 	2, qr/invalid invitation token/, 'a truncated token is refused');
-ends(run_on('b', @$join_b, place('b'), "--set=mgrepl.gcache_dir=$dir/b.log"),
+ends(run_on('b', typed($join_b, $token_b), place('b'), "--set=mgrepl.gcache_dir=$dir/b.log"),
 	0, qr/node "b" is SYNCED/, 'the printed command adds a node');
 is( sql('b', 'SELECT count(*) FROM t', map { "SHOW $_" } qw(mgrepl.mode archive_mode
 		listen_addresses mgrepl.listen_address mgrepl.http_address mgrepl.http_port)),
@@ -126,7 +134,7 @@ is( sql('b', 'SELECT count(*) FROM t', map { "SHOW $_" } qw(mgrepl.mode archive_
 is(sql('b', q{SELECT current_setting('mgrepl.databases'), replicated FROM mgrepl.databases WHERE name = 'postgres'}),
 	'*|t', '... and all databases are replicated');
 is(sql('b', 'SHOW mgrepl.prepared_transactions'), 'off', '... and clients cannot prepare transactions');
-is(sql('a', $logins), 1, 'a used token no longer logs in');
+ok(MgCluster::wait_for('the used login', sub { sql('b', $logins) eq '1' }), 'a used token no longer logs in');
 {
 	local $ENV{PGPASSFILE} = "$dir/a/mgrepl.pgpass";
 	my $donor = "host=$host_b user=mgrepl_transfer replication=true";
@@ -135,7 +143,7 @@ is(sql('a', $logins), 1, 'a used token no longer logs in');
 }
 run_on('b', 'mgreplctl', 'invite', session('b'), '--arbitrator', 'c');
 is(sql('b', $logins), 0, 'a replaced token loses its login, and an arbitrator gets none');
-ends(run_on('late', @$join_c, place('late')), 3, qr/could not log in with the token/,
+ends(run_on('late', typed($join_c, $token_c), place('late')), 3, qr/could not log in with the token/,
 	'... so its command fails');
 
 # ---- restore ----

@@ -90,21 +90,6 @@ unlink "$dir/a/standby.signal";
 # ---- pg_hba.conf ----
 my $hba = "$dir/a/pg_hba.conf";
 
-# Each attempt but the last ends at the restart, after it has edited the file.  The connection
-# string does not require TLS, so only the file decides.
-for my $case (
-	[ host => "# hostssl all all all md5\nhostnossl all all 10.0.0.0/8 md5 # not reject\n" ],
-	[ hostssl => "  hostssl all all all scram-sha-256\n" ],
-	[ hostssl => "hostnossl all all \\\n\tall reject\n" ])
-{
-	my ($type, $policy) = @$case;
-	unlink $hba;
-	append_to_file($hba, "local all all trust\n$policy");
-	init('a', '--database=shop', '--set=shared_preload_libraries=missing',
-		'--set=mgrepl.sst_conninfo=user=mgrepl_transfer');
-	like(slurp_file($hba), qr/\A$type all,replication \+mgrepl_transfer /,
-		"a $type line for " . $policy =~ s/\s+/ /gr);
-}
 unlink $hba;
 append_to_file($hba, "local all all trust\nhostnossl all,replication all all reject\n");
 like(init('a', '--database=shop'), qr/^0: /, 'init converts a server that requires TLS');
@@ -115,6 +100,23 @@ like(init('a', '--database=shop'), qr/^0: /, 'init converts a server that requir
 	like(run(@identify, $donor), qr/^0: \d+\|/, 'the transfer role can log in');
 	like(run(@identify, "$donor sslmode=disable"), qr/^2: .*pg_hba.conf rejects/s,
 		'... but not without TLS');
+}
+
+# The cluster's records do not require TLS now, so only the file decides.
+unlink "$dir/a/mgrepl.hba";
+append_to_file("$dir/a/mgrepl.hba", "host all,replication +mgrepl_transfer samenet scram-sha-256\n");
+for my $case (
+	[ host => "# hostssl all all all md5\nhostnossl all all 10.0.0.0/8 md5 # not reject\n" ],
+	[ hostssl => "  hostssl all all all scram-sha-256\n" ],
+	[ hostssl => "hostnossl all all \\\n\tall reject\n" ])
+{
+	my ($type, $policy) = @$case;
+	append_to_file("$hba.new", "local all all trust\n$policy");
+	rename "$hba.new", $hba or BAIL_OUT("$hba: $!");
+	control('a', 'reload');
+	MgCluster::wait_for('the records', sub { slurp_file($hba) =~ /mgrepl_transfer/ });
+	like(slurp_file($hba), qr/\A$type all,replication \+mgrepl_transfer /,
+		"a $type line for " . $policy =~ s/\s+/ /gr);
 }
 
 control('a', 'stop');

@@ -65,7 +65,7 @@ sub place
 		'mgrepl.gcache_size=64MB', 'max_wal_size=64MB', 'mgrepl.transport=' . ($i == 2 ? 'plain' : 'zeromq'));
 }
 
-my @tokens = ctl(0, 'init', place(1), qw(--node-name=n1), '--invite=n2,n3,unused', qw(-- --no-sync)) =~ /join (\S+)/g;
+my @tokens = ctl(0, 'init', place(1), qw(--node-name=n1), '--invite=n2,n3,unused', qw(-- --no-sync)) =~ /(mgrepl\d:\S+)/g;
 like(ctl(0, 'join', shift @tokens, place($_), qw(-- --no-sync)), qr/^0 /, "n$_ joins") or BAIL_OUT('no cluster') for 2, 3;
 sql(1, 'CREATE TABLE t (id serial PRIMARY KEY, v int)', 'INSERT INTO t VALUES (0, 0)', 'CREATE ROLE app LOGIN');
 like(ctl(2, 'doctor'), qr/n2: its pg_hba.conf admits no clients/, 'doctor notes that no client can connect');

@@ -13,7 +13,7 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 
 MgLogs::expect_outage();
-MgLogs::expect(qr/mgrepl: could not update/);
+MgLogs::expect(qr/mgrepl: could not update/, qr/state transfers are not encrypted/);
 
 my $dir = PostgreSQL::Test::Utils::tempdir;
 my $row = 'a row that must stay secret';
@@ -141,8 +141,8 @@ sub rewrite
 my ($bindir) = run_command([qw(pg_config --bindir)]);
 system_or_bail('cp', "$bindir/mgreplctl", "$dir/it's here");
 my ($said, @tokens) = init("$dir/it's here", 'old', '--set=ssl=off', "--bindir=$bindir");
-like($said, qr/warning: state transfers are not encrypted/, 'init warns if TLS is turned off');
-like($said, qr{^  '/.*/it'\\''s here' join mgrepl2:}m, 'a program outside PATH prints its path');
+like($said, qr/WARNING: +state transfers are not encrypted/, 'init warns if TLS is turned off');
+like($said, qr{^  '/.*/it'\\''s here' join --token=- .*\n.*\n  mgrepl2:}m, 'a program outside PATH prints its path');
 like(joins('old2', mistyped($tokens[0])), qr/^3 .*token: it is mistyped/,
 	'a wrong digit in format 2 is attributed to the token');
 like(joins('old2', $tokens[0]), qr/^0 /, 'a node joins without TLS');
@@ -159,7 +159,7 @@ system_or_bail(qw(openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=other -key
 symlink 'postgresql.crt', "$dir/.postgresql/postgresql.crt" or BAIL_OUT("symlink: $!");
 ($said, @tokens) = init('mgreplctl', 'a', '--invite=b,c');
 note($said);
-like($said, qr/^  mgreplctl join mgrepl3:/m, 'a program in PATH prints its name');
+like($said, qr/^  mgreplctl join --token=- .*\n.*\n  mgrepl3:/m, 'a program in PATH prints its name');
 like(joins('b', $_), qr/^2 .*invalid invitation token/, 'a wrong digit in format 3 is detected')
   for mistyped($tokens[0]), $tokens[0] =~ s/^mgrepl3/mgrepl2/r;
 {

@@ -155,7 +155,7 @@ finish($holder);
 # ---- join into a mount point ----
 mkdir $_, 0700 or BAIL_OUT("$_: $!") for "$dir/volume", "$dir/volume/b";
 chmod 0500, "$dir/volume";
-my ($token) = $output =~ /\ join\ '?([^\s']+)/x;
+my ($token) = $output =~ /(mgrepl\d:\S+)/x;
 {
 	local $ENV{PGPASSWORD} = 'unrelated';
 	like(finish(start('mgreplctl', 'join', $token, "--pgdata=$dir/volume/b", "--server-port=$port_b",

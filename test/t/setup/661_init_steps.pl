@@ -97,7 +97,7 @@ sub is_node
 {
 	my ($output) = @_;
 
-	like($output, qr/ join \S+$/m, 'init prints the command for the next node');
+	like($output, qr/ join --token=- --start\n.*\n  mgrepl3:\S+$/m, 'init prints the command for the next node');
 	return is(sql('main', q{SELECT value FROM mgrepl.status WHERE name = 'node_state'},
 			q{SELECT count(*) FROM pg_roles WHERE rolname ^@ 'mgrepl_join_'}),
 		"SYNCED\n1", 'the node is SYNCED, and has one login for a token');
@@ -128,7 +128,7 @@ sub after_success
 }
 
 MgSteps::check(prepare => \&prepare_running, after_failure => \&after_failure,
-	after_success => \&after_success, sample => 2, always => [qr/^fail at statement CREATE ROLE LOGIN/]);
+	after_success => \&after_success, sample => 2, always => [qr/^fail at statement SELECT mgrepl.invite/]);
 
 if ($ENV{MGREPL_LONG})
 {

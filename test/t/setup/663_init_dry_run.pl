@@ -114,7 +114,7 @@ sql('postgres', 'DROP DATABASE shop');
 # ---- the printed changes are those that init makes ----
 my $before = snapshot();
 $output = init('--dry-run');
-like($output, qr/^0 .*create database "main".*pg_hba.conf.*restart the server.*invite node "b"/s,
+like($output, qr/^0 .*create database "main".*restart the server.*pg_hba.conf.*invite node "b"/s,
 	'a dry run prints the steps');
 is_deeply(snapshot(), $before, '... and changes nothing');
 like(init(), qr/^0 /, 'init then succeeds');

@@ -89,7 +89,8 @@ ends([ @{ replace('c', $token{c}) }, '--server-port=1' ], 0, qr/node "c" is SYNC
 	'the same command then succeeds');
 sql('c', 'INSERT INTO t VALUES (4)');
 is(sql($_, $rows), '1 3 4', "node $_ has the rows of the restored cluster") for qw(a b c);
-is(sql('a', q{SELECT count(*) FROM pg_roles WHERE rolname ^@ 'mgrepl_join_'}), 0, 'no token logs in any more');
+ok(MgCluster::wait_for('the logins', sub { sql('a', q{SELECT count(*) FROM pg_roles WHERE rolname ^@ 'mgrepl_join_'}) eq '0' }),
+	'no token logs in any more');
 
 # ---- a member of the token's cluster ----
 stop('c', 'fast');
