@@ -190,37 +190,13 @@ preload_library(cli_setup *node, PGconn *conn)
 		conf_set(&node->settings, "shared_preload_libraries", list);
 }
 
-/*
- * Clients may prepare transactions if they could before, unless the configuration decides that.
- * If the library is loaded already, it has overridden max_prepared_transactions, and only the files
- * have the administrator's value.
- */
-static bool
-choose_prepared_transactions(cli_setup *node, PGconn *conn)
-{
-	const char *given = conf_get(&node->settings, "max_prepared_transactions");
-	char		value[CLI_TEXT_MAX];
-
-	return cli_value(conn,
-		"WITH file AS (SELECT DISTINCT ON (lower(name)) lower(name) AS name, setting"
-		" FROM pg_file_settings ORDER BY lower(name), seqno DESC),"
-		" places AS (SELECT coalesce(nullif($1, ''),"
-		"  (SELECT setting FROM pg_settings"
-		"   WHERE name = 'max_prepared_transactions' AND source = 'command line'),"
-		"  (SELECT setting FROM file WHERE name = 'max_prepared_transactions'), '0') AS n)"
-		" SELECT coalesce((SELECT setting FROM file WHERE name = 'mgrepl.prepared_transactions'),"
-		"  CASE WHEN n ~ '[1-9a-fA-F]' THEN 'on' ELSE 'off' END) FROM places",
-		given != NULL ? given : "", value, sizeof(value)) &&
-		cli_setup_default(node, "mgrepl.prepared_transactions", value);
-}
-
 static bool
 add_server_settings(init_plan *p, PGconn *conn)
 {
 	cli_setup  *node = &p->node;
 	char		value[CLI_TEXT_MAX];
 
-	return preload_library(node, conn) && choose_prepared_transactions(node, conn) &&
+	return preload_library(node, conn) &&
 		conf_set(&node->settings, "mgrepl.database", p->database) &&
 		init_show(conn, "listen_addresses", value) && cli_setup_listen(node, value, false) &&
 		init_show(conn, "wal_level", value) &&

@@ -244,8 +244,8 @@ connect_to_member(const mg_token *token, MgArrival *arrival)
 }
 
 /*
- * Redeems the token, and takes the member's login and names.  After an error, the token stays valid
- * for this node's key.
+ * Redeems the token, and takes the member's names, settings and login.  After an error, the token
+ * stays valid for this node's key.
  */
 static void
 settle_in(PGconn *conn, const mg_token *token, uint8_t key[MG_KEY_BYTES], MgArrival *arrival,
@@ -262,6 +262,8 @@ settle_in(PGconn *conn, const mg_token *token, uint8_t key[MG_KEY_BYTES], MgArri
 				 errmsg("this token is for an arbitrator, which has no data"),
 				 errhint("Run mgreplctl keygen --token on the arbitrator's host to create its keys.")));
 	mgrepl_arrival_take_names(admission);
+	if (!mgrepl_inherit_settings(conn, &trouble))
+		refuse_admission(&trouble, true);
 	mgrepl_arrival_install(arrival);
 }
 
