@@ -36,6 +36,7 @@
 #include "bgworkers/analyzer.h"
 #include "bgworkers/databases.h"
 #include "bgworkers/notifier.h"
+#include "bgworkers/upgrade_steps.h"
 #include "bgworkers/worker.h"
 #include "core/wire.h"
 #include "pg/access/upkeep.h"
@@ -378,6 +379,7 @@ mgrepl_notifier_main(Datum arg)
 		pause = Min(mgrepl_databases_watch(), mgrepl_admission_watch());
 		pause = mgrepl_token_watch(Min(pause, MG_CONFIG_LOOK_MS));
 		pause = mgrepl_upkeep_watch(pause);
+		pause = mgrepl_upgrade_steps_watch(pause);
 		pause = mgrepl_wraparound_watch(pause);
 		pause = mgrepl_cron_watch(pause);
 		pause = mgrepl_groups_watch(pause);

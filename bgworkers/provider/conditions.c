@@ -239,27 +239,21 @@ read_time(mg_reader *r)
 	return IS_VALID_TIMESTAMP(time) ? time : 0;
 }
 
-/* The report of release 1.6 ends before the chain, and a later release can have further states. */
+/* A later release can have further states. */
 static void
 read_chain(mg_reader *r, MgBackupChain *chain)
 {
 	uint8		state;
 
-	if (mg_reader_done(r))
-		return;
 	state = mg_read_u8(r);
 	chain->state = state < MG_CHAIN_STATE_COUNT ? (MgChainState) state : MG_CHAIN_UNKNOWN;
 	chain->backup_at = read_time(r);
 	chain->archived_at = read_time(r);
 }
 
-/* The report of release 1.6 has no such list. */
 static void
 read_databases(mg_reader *r, MgConditionReport *report)
 {
-	if (mg_reader_done(r))
-		return;
-	report->lists_databases = true;
 	for (int n = mg_read_u8(r); n > 0; n--)
 	{
 		MgAffectedDatabase affected = {.condition = read_condition(r)};

@@ -73,6 +73,7 @@
 #include "pg/condition/memory.h"
 #include "pg/config/follow.h"
 #include "pg/identity/log_volume.h"
+#include "pg/lock/advisory_locks.h"
 #include "pg/node/counters.h"
 #include "pg/node/database_map.h"
 #include "pg/node/donor.h"
@@ -300,9 +301,9 @@ read_position(void)
 		mgrepl_position_note_database();	/* earlier versions did not */
 	if (pg_atomic_read_u32(&mgrepl_shared->initialized) == 0)
 		mgrepl_database_map_load();
+	mgrepl_upgrade_load(clustered);
 	mgrepl_upgrade_check_extension();
 	CommitTransactionCommand();
-	mgrepl_upgrade_load(clustered);
 	mgrepl_wake(*(volatile int *) &mgrepl_sequences->sequencer);
 
 	/* Clients that come before the first status must not be told that this node has never joined. */
@@ -310,6 +311,7 @@ read_position(void)
 		(void) pg_atomic_compare_exchange_u32(&mgrepl_shared->node_state, &open, MG_NODE_NON_PRIMARY);
 	mgrepl_sequence_forget_all();
 	pg_atomic_write_u32(&mgrepl_shared->clustered, clustered ? MG_CLUSTERED_YES : MG_CLUSTERED_NO);
+	mgrepl_upgrade_follow();
 	if (pg_atomic_read_u32(&mgrepl_shared->initialized) == 0)
 	{
 		if (clustered)
@@ -422,8 +424,25 @@ tell_seen(uint64 committed)
 	mgrepl_me.seen_due = mgrepl_me.now + SEEN_US;
 	in.last_seen = mgrepl_seen_lowest(Max(committed_a_moment_ago(committed), held), held);
 	in.up = mgrepl_upgrade_extension_is_updated();
+	in.flags = mgrepl_upgrade_is_complete() &&
+		pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES;
 	mgrepl_provider_step(&in);
-	mgrepl_upgrade_advance(mg_node_hears_1_6(mgrepl_me.node), mg_node_is_past_1_6(mgrepl_me.node));
+}
+
+/* This runs in each round, so that a returning node has switched before it serves. */
+static void
+follow_upgrade(void)
+{
+	mgrepl_upgrade_follow();
+	if (mgrepl_upgrade_has_switched() ||
+		mg_node_upgrade_stage(mgrepl_me.node) != MG_UPGRADE_COMPLETE)
+		return;
+	mgrepl_upgrade_switch();
+	mgrepl_advisory_end_local_holders();
+	mgrepl_wake(*(volatile int *) &mgrepl_shared->notices.procno);
+	ereport(LOG,
+			(errmsg("mgrepl: all members are upgraded, so this node uses the defaults of release "
+					MG_RELEASE_NAME)));
 }
 
 /* The core asks for an entry that waits for its batch on another node. */
@@ -463,6 +482,7 @@ round_inputs(void)
 	tell_awaited();
 
 	mg_replica_take_frames(&mgrepl_me.replica);
+	follow_upgrade();
 	mgrepl_ahead_advance();
 	mgrepl_provider_take_tickets();
 	mgrepl_provider_serve_reservations();

@@ -18,7 +18,7 @@
 #define TAG_PRIME		65521u
 
 _Static_assert(TAG_PRIME < MG_FRAME_TO_DATA >> MG_FRAME_TO_SHIFT, "no tag means all data nodes");
-_Static_assert(MG_FRAME_BEFORE_1_7 < MG_FRAME_RECEIPT,
+_Static_assert(MG_FRAME_OUTDATED < MG_FRAME_RECEIPT,
 			   "the flags of wire.h stay below those of links");
 _Static_assert(MG_PEERS_MAX <= 32, "a set of peers is a uint32_t");
 

@@ -562,8 +562,7 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 			break;
 		case MG_IN_SEEN:
 			node->seen_to_come = in->last_seen;
-			if (in->up)
-				mg_release_on_updated(node);
+			mg_release_on_report(node, in->up, in->flags != 0);
 			break;
 		case MG_IN_FLUSHED:
 			if (in->seqno > node->flushed && in->generation == node->generation && in->seqno <= node->appended)

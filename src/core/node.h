@@ -173,7 +173,8 @@ typedef enum mg_input_type
 								 * origin holds its commit until it hears that */
 	MG_IN_SEEN,					/* last_seen: no SUBMIT that is still to come names a lower one;
 								 * UINT64_MAX: nor one below `committed`.  Right behind COMMITTED.
-								 * up: the extension is updated to 1.7 (core/release.h) */
+								 * up: the extension is updated.  flags: nonzero if the upgrade
+								 * is known to be complete (core/release.h) */
 	MG_IN_FLUSHED,				/* seqno, generation: the log is durable up to it */
 	MG_IN_BODY,					/* seqno: the number of a body; up: the log has all of it, durably, else it has none of it */
 	MG_IN_LOG_FIRST,			/* seqno: the log begins there now */

@@ -42,7 +42,7 @@ typedef enum mg_turn_kind
 #define MG_OFFERS_DONATING	0x02
 #define MG_OFFERS_COVER		0x04	/* it stands in for a data node that has no vote any more */
 #define MG_OFFERS_FOLLOWING	0x08	/* it lets the leadership follow a sole writer */
-#define MG_OFFERS_SPACE		0x10	/* all its volumes have ample space; never set by release 1.6 */
+#define MG_OFFERS_SPACE		0x10	/* all its volumes have ample space */
 
 typedef enum mg_obstacle
 {

@@ -66,8 +66,8 @@ typedef enum mg_msg_type
 								 * delivered, text reason */
 	MG_MSG_NAMED,				/* u64 msgno, u8 flags, u64 number of the draft that has become this message */
 	MG_MSG_PROBE,				/* u64 number, u8 this is the answer */
-	MG_MSG_READS,				/* u8 kind, then as in core/reads.c; only to senders of MG_FRAME_READS */
-	MG_MSG_LOCKS,				/* as in core/lock/channel.h; only to senders of MG_FRAME_LOCKS */
+	MG_MSG_READS,				/* u8 kind, then as in core/reads.c */
+	MG_MSG_LOCKS,				/* as in core/lock/channel.h */
 	MG_MSG_MARK,				/* u8 this is the echo, u64 time, u64 bytes; only to senders of MG_FRAME_MARKS */
 	MG_MSG_TIMING,				/* as in core/slow_leader.c */
 	MG_MSG_ROUTE,				/* u32 the sender's relay (0: none), u64 its next seqno, size: bytes that it has of that
@@ -88,25 +88,22 @@ typedef enum mg_msg_type
 	MG_MSG_TYPE_COUNT
 } mg_msg_type;
 
-/* Earlier releases test these flags, also in a refusal, so they are sent even if unused here. */
 #define MG_FRAME_LEADING	0x01	/* the sender leads its epoch and hears a quorum */
-#define MG_FRAME_LIVES		0x02	/* the sender takes votes that name its life: earlier versions refuse them */
-#define MG_FRAME_ADMITS_1_6	0x04	/* see core/release.h; 1.6 always sets this, and never tests it */
-#define MG_FRAME_HISTORY	0x08	/* the sender names the processes that have led its epochs, and takes a LEAD that does */
-#define MG_FRAME_TRIALS		0x10	/* the sender accepts drafts in lanes other than 0, and votes on them */
-#define MG_FRAME_BRANCH		0x20	/* the sender knows branches (core/branch.h) */
-#define MG_FRAME_LOCKS		0x40	/* the sender takes MG_MSG_LOCKS */
-#define MG_FRAME_READS		0x80	/* the sender takes MG_MSG_READS */
 #define MG_FRAME_MARKS		0x100	/* the sender takes MG_MSG_MARK, and a u64 last seqno (0: none) at the end of FETCH and FETCH_PART */
 #define MG_FRAME_COMPRESSED	0x200	/* the sender's host takes compressed frames (host/compress.h) */
-#define MG_FRAME_BEFORE_1_6	0x400	/* the sender runs release 1.5 or earlier */
 #define MG_FRAME_RELAYS		0x800	/* the sender takes MG_MSG_ROUTE, and forwards payloads (core/line/relay.h) */
-#define MG_FRAME_1_5		0x1000	/* with MG_FRAME_1_4: the sender runs release 1.5 or later */
-#define MG_FRAME_1_4		0x2000	/* the sender runs release 1.4 or later */
-#define MG_FRAME_BEFORE_1_7	0x4000	/* the sender runs release 1.6 or earlier; 1.6 never tests this */
 
-/* A frame is refused if it lacks one of these flags, or has MG_FRAME_BEFORE_1_6. */
-#define MG_FRAME_SUPPORTED	(MG_FRAME_1_4 | MG_FRAME_1_5)
+/*
+ * These flags tell the sender's release and stage; use the functions of core/release.h.  Release
+ * 1.7 sets all bits of MG_FRAME_RELEASE, and tests neither those nor MG_FRAME_STAGE.
+ */
+#define MG_FRAME_ADMITS_PREVIOUS 0x04	/* the sender admits the release before its own */
+#define MG_FRAME_STAGE		0x18	/* its mg_upgrade_stage */
+#define MG_FRAME_STAGE_SHIFT	3
+#define MG_FRAME_RELEASE	0xe0	/* counts down by one with each release */
+#define MG_FRAME_RELEASE_SHIFT	5
+#define MG_FRAME_SUPPORTED	0x3000	/* releases before 1.5 lack one of these bits */
+#define MG_FRAME_OUTDATED	0x4400	/* releases 1.5 and 1.6 set one of these bits */
 
 typedef struct mg_frame_header
 {

@@ -60,6 +60,7 @@
 #include "pg/storage/tablespaces.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/util/acting.h"
+#include "pg/util/defaults.h"
 #include "pg/util/guc.h"
 #include "pg/util/names.h"
 
@@ -127,6 +128,7 @@ _PG_init(void)
 	mgrepl_barrier_install();
 	mgrepl_checkpoint_define();
 	mgrepl_pause_define();
+	mgrepl_defaults_define();
 	mgrepl_guc_define(mgrepl_guc_override);
 	mgrepl_config_inherit_at_start();
 	mgrepl_names_share();

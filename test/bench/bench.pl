@@ -532,7 +532,7 @@ sub make_cluster
 		return "shared_preload_libraries = 'mgrepl'\nmgrepl.cluster_name = '$name'\nmgrepl.node_name = 'node$i'\n"
 		  . "mgrepl.listen_address = '127.0.0.1:$ports[$i - 1]'\nmgrepl.cluster_address = 'gcomm://$host:$ports[0]'\n"
 		  . ($network->{relay} ? "mgrepl.node_address = '$host:$ports[$i - 1]'\nmgrepl.segment = $i\n" : '')
-		  . "mgrepl.mode = transparent\nmgrepl.databases = '*'\nmgrepl.quorum = voters\n$key$settings\n" . ($ENV{BENCH_CONF} // '') . "\n";
+		  . "$key$settings\n" . ($ENV{BENCH_CONF} // '') . "\n";
 	};
 	unlink glob "$work/$name-*.key $work/$name.peers";	# of an earlier cluster
 	run('sh', '-c', "'$bin/mgreplctl' keygen --name=node$_ '$work/$name-$_.key' >>'$work/$name.peers'") for 1 .. $size;
@@ -556,6 +556,9 @@ sub make_cluster
 sub make_baseline
 {
 	my ($name, $settings, $own_scale, $network) = @_;
+
+	# Releases before 2.0 have other defaults.
+	$settings = "mgrepl.mode = transparent\nmgrepl.databases = '*'\nmgrepl.quorum = voters\n$settings";
 	return make_cluster($name, $settings, $own_scale, $network, $ENV{BENCH_BASELINE} || die "$name needs BENCH_BASELINE\n");
 }
 

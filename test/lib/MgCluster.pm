@@ -104,13 +104,15 @@ it bootstraps (its result travels in the base backups).  With C<net> each node
 is in its network there; with C<postgresql> nodes are of that installation.
 With C<calm> no node is suspected while the test runs.
 
-The configuration is that of C<mgreplctl init>.  The test's SQL runs in the database "postgres",
-which has the extension but is not the main database.  A test that needs something else passes:
+The mode, the databases and the quorum rule are the built-in defaults.  The test's SQL runs in the
+database "postgres", which has the extension but is not the main database.  A test that needs
+something else passes:
 
-  mode => 'optimistic'   or 'transparent', if MG_MODE must not change it; '' leaves it unset
+  mode => 'optimistic'   or 'transparent', if MG_MODE must not change it
   main => 'postgres'     the test's SQL runs in the main database
   databases => ''        only the main database is replicated, which then is "postgres"
-  quorum => 'members'    nodes that stop lose their votes; '' leaves it unset
+  quorum => 'members'    nodes that stop lose their votes
+  built_in => 1          sets none of these three, whatever MG_MODE or the release
   prepared_transactions => ''   bootstrap() decides whether clients may prepare transactions
   fixed_leader => 1      the leadership does not follow a sole writer
   keys => 0              no node keys, except those that the test configures
@@ -173,14 +175,17 @@ sub _configuration
 {
 	my (%p) = @_;
 	my $databases = $p{databases} // '*';
+	my %chosen = map { $_ => $p{$_} } grep { defined $p{$_} } qw(mode databases quorum);
+	$chosen{mode} //= $mode if $mode ne 'transparent';
+	%chosen = () if $p{built_in};
+	my $prepares = $p{prepared_transactions} // 'on';
+	$chosen{prepared_transactions} = $prepares if $prepares ne '';
 	return (
-		mode      => $p{mode} // $mode,
-		databases => $databases,
-		quorum    => $p{quorum} // 'voters',
+		mode      => $chosen{mode} // 'transparent',
+		chosen    => \%chosen,
 		main      => $p{main} // ($databases eq '' ? 'postgres' : 'main'),
 		keys      => $p{keys} // 1,
 		transfer_role => $p{transfer_role},
-		prepared_transactions => $p{prepared_transactions} // 'on',
 		database  => 'postgres');
 }
 
@@ -286,7 +291,7 @@ sub _configure
 	my $conf = $base_conf . "mgrepl.database = '$self->{main}'\n";
 	$conf .= "mgrepl.sst_conninfo = 'user=$superuser sslmode=prefer'\n" if !$self->{transfer_role};
 	$conf .= $memory_conf if $ENV{MG_IN_MEMORY} && !$INC{'MgNetns.pm'};
-	$conf .= "mgrepl.$_ = '$self->{$_}'\n" for grep { $self->{$_} ne '' } qw(mode databases quorum prepared_transactions);
+	$conf .= "mgrepl.$_ = '$self->{chosen}{$_}'\n" for sort keys %{ $self->{chosen} };
 	if ($self->{keys})
 	{
 		# Keys that are listed from the start need no reload in the middle of a test.

@@ -10,6 +10,7 @@ use warnings;
 
 use Carp;
 use Cwd;
+use IPC::Run;
 use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -58,15 +59,16 @@ sub run
 	return $code->();
 }
 
-# Adapts parameters of MgCluster->new to this release: its library, and as much of the default
-# configuration as it supports.
+# Adapts parameters of MgCluster->new to this release: its library, and as many of today's
+# defaults as it supports.
 sub options
 {
 	my ($self, %p) = @_;
 	$p{conf} .= "dynamic_library_path = '$self->{dir}:\$libdir'\n";
 	%p = (keys => 0, %p) if $self->{version} < 1.1;
-	%p = (mode => '', databases => '', %p) if $self->{version} < 1.3;
-	%p = (quorum => '', %p) if $self->{version} < 1.5;
+	%p = (built_in => 1, %p) if $self->{version} < 1.3;
+	%p = (quorum => 'voters', %p) if $self->{version} >= 1.5;
+	%p = (mode => $MgCluster::mode, databases => '*', %p);
 	return (prepared_transactions => '', %p);
 }
 
@@ -75,6 +77,24 @@ sub cluster
 {
 	my ($self, %p) = @_;
 	return $self->run(sub { MgCluster->new(main => 'postgres', $self->options(%p)) });
+}
+
+sub library_path { my ($self) = @_; return "$self->{dir}:\$libdir"; }
+
+# Runs this release's mgreplctl, as MgCluster::tool does.  The servers that it starts see this
+# release's SQL scripts.  Only the last release has the program.
+sub tool
+{
+	my ($self, @arguments) = @_;
+	my $share = _pg_config('--sharedir') . '/extension';
+	my %r     = (out => '', err => '');
+
+	IPC::Run::run(
+		[   qw(unshare --mount sh -c), 'mount --bind "$1" "$2" && shift 2 && exec "$@"', 'sh',
+			"$self->{bin}/extension", $share, "$self->{dir}/mgreplctl", @arguments ],
+		'<', '/dev/null', '>', \$r{out}, '2>', \$r{err},
+		IPC::Run::timeout(MgCluster::limit_s(120)));
+	return { %r, exit => $? >> 8 };
 }
 
 # Starts a stopped node with this release.

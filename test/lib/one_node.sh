@@ -18,9 +18,7 @@ case $1 in
 			mgrepl.node_name = 'one'
 			mgrepl.cluster_name = 'one'
 			mgrepl.listen_address = '127.0.0.1:$(mg_free_port 17401)'
-			mgrepl.mode = ${MG_MODE:-transparent}
-			mgrepl.databases = '*'
-			mgrepl.quorum = voters
+			${MG_MODE:+mgrepl.mode = $MG_MODE}
 			mgrepl.key_file = '$dir.key'
 			listen_addresses = ''
 			unix_socket_directories = '$(dirname "$dir")'

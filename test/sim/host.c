@@ -735,13 +735,13 @@ tell_late_flush(world *w, sim_host *h)
 	h->late_flush = percent(w, 80) ? h->late_flush : 0;
 }
 
-/* In every fourth run, the extension of one host is updated after some seconds. */
+/* In every fourth run, the extension of one host or of all is updated after some seconds. */
 static bool
 is_updated(const world *w, const sim_host *h)
 {
 	uint64_t	choice = mg_mix64(w->seed ^ UINT64_C(0x75706461746564));
 
-	return choice % 4 == 0 && h == &w->hosts[(choice >> 8) % 3] &&
+	return choice % 4 == 0 && ((choice & 4) != 0 || h == &w->hosts[(choice >> 8) % 3]) &&
 		w->now >= (int64_t) ((choice >> 16) % 8) * SECOND;
 }
 

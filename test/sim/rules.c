@@ -517,8 +517,8 @@ on_send(world *w, sim_host *h, uint32_t peers, const uint8_t *bytes, size_t len)
 	if (fh.member != 0 && !is_excused(h) && (x->saved_self != fh.member || x->saved_life != fh.life))
 		sim_fail(w, "%s speaks as member %u in life %u, its disk says member %u life %u", h->name, fh.member, fh.life,
 				 x->saved_self, x->saved_life);
-	if (fh.member != 0 && !is_excused(h) && (fh.flags & MG_FRAME_ADMITS_1_6) == 0 && !x->saved_refusal)
-		sim_fail(w, "%s reports that it refuses release 1.6, but has not saved that", h->name);
+	if (fh.member != 0 && !is_excused(h) && (fh.flags & MG_FRAME_ADMITS_PREVIOUS) == 0 && !x->saved_refusal)
+		sim_fail(w, "%s reports that it refuses the previous release, but has not saved that", h->name);
 	while (mg_msg_next(&r, &type, &body))
 	{
 		if (to >= 0 && w->hosts[to].role == MG_ROLE_ARBITRATOR && (type == MG_MSG_ENTRIES || type == MG_MSG_ENTRY_PART))

@@ -9,7 +9,7 @@
 #include "core/group/group.h"
 
 /* What the core saves: core/group/save.c. */
-#define SAVED_VERSION_UPGRADED	3
+#define SAVED_VERSION_UPGRADED	(2 + MG_RELEASE)
 #define SAVED_SELF_AT		18
 #define SAVED_LIFE_AT		22
 #define SAVED_PROMISED_AT	26
@@ -53,7 +53,7 @@ typedef struct host_rules
 	uint64_t	saved_doubt;
 	mg_seqno	saved_view;
 	bool		saved_any;
-	bool		saved_refusal;	/* of release 1.6 */
+	bool		saved_refusal;	/* of the previous release */
 
 	claim		asked[2];		/* would you?  and: for your vote */
 	uint64_t	round_epoch;	/* the log's end, or what an arbitrator stood for, when the round's effects began */

@@ -26,7 +26,7 @@ say(world *w, int to, int as, mg_msg_type type, const mg_buf *body)
 {
 	const mg_node *from = w->h[as].node;
 	mg_buf		frame = {0};
-	mg_frame_header h = {.flags = MG_FRAME_BRANCH | MG_FRAME_SUPPORTED,.incarnation = from->config.incarnation,.cluster_hash = from->cluster_hash,.epoch = w->h[to].node->epoch};
+	mg_frame_header h = {.flags = mg_release_flags(MG_RELEASE, MG_UPGRADE_ADMITS),.incarnation = from->config.incarnation,.cluster_hash = from->cluster_hash,.epoch = w->h[to].node->epoch};
 	size_t		mark;
 
 	if (as == 2)

@@ -294,20 +294,6 @@ the_last_member_keeps_its_rank_when_it_leaves(void **state)
 }
 
 static void
-a_branch_of_release_1_6_closes_no_other(void **state)
-{
-	world	   *w = two_branches(15080);
-
-	(void) state;
-	w->h[2].flipped_flags = MG_FRAME_BEFORE_1_7;
-	w->h[2].cut = false;
-	announce(w, 2);
-	assert_true(mg_node_other_branch(w->h[0].node)->primary);
-	assert_false(is_closed(w, 0) || is_closed(w, 1));
-	world_free(w);
-}
-
-static void
 only_the_operator_moves_a_node(void **state)
 {
 	world	   *w = two_branches(15020);
@@ -443,7 +429,6 @@ main(void)
 		cmocka_unit_test(a_resumed_backup_is_a_copy),
 		cmocka_unit_test(a_node_that_has_left_or_diverged_closes_no_majority),
 		cmocka_unit_test(the_last_member_keeps_its_rank_when_it_leaves),
-		cmocka_unit_test(a_branch_of_release_1_6_closes_no_other),
 		cmocka_unit_test(only_the_operator_moves_a_node),
 		cmocka_unit_test(members_in_contact_follow_and_a_returning_majority_waits),
 		cmocka_unit_test(a_member_with_a_longer_log_does_not_follow),

@@ -126,12 +126,22 @@ a_message_for_another_node_is_ignored(void **state)
 	assert_int_equal(mg_node_leader(w->h[2].node), mg_node_self(w->h[1].node));
 }
 
+/* Flipped, these make a host's frames those of the previous release, or of an earlier one. */
+#define AS_PREVIOUS	(mg_release_flags(MG_RELEASE, 0) ^ mg_release_flags(MG_PREVIOUS_RELEASE, 0))
+#define AS_OUTDATED	MG_FRAME_OUTDATED
+
+static mg_upgrade_stage
+stage_of(const world *w, int i)
+{
+	return mg_node_upgrade_stage(w->h[i].node);
+}
+
 static void
-a_release_before_1_6_is_refused(void **state)
+an_outdated_release_is_refused(void **state)
 {
 	world	   *w = *state;
 
-	w->h[2].flipped_flags = MG_FRAME_BEFORE_1_6 | MG_FRAME_BEFORE_1_7;
+	w->h[2].flipped_flags = AS_OUTDATED;
 	run_for(w, 8 * SECOND_US, 0);
 	assert_int_equal(mg_node_view(w->h[0].node)->n, 2);
 	node_start(w, 2, 0, false);
@@ -141,70 +151,99 @@ a_release_before_1_6_is_refused(void **state)
 	assert_int_equal(w->h[2].snapshots, 0);
 }
 
-/* Tells that node that its extension is updated. */
 static void
-report_update(world *w, int i)
-{
-	feed(w, i, &(mg_input) {.type = MG_IN_SEEN,.last_seen = w->h[i].node->seen_to_come,.up = true});
-	run_effects(w, i);
-}
-
-static void
-the_upgrade_waits_for_each_member_and_the_floor(void **state)
+a_previous_leader_must_have_ended_its_own_upgrade(void **state)
 {
 	world	   *w = *state;
-	mg_node    *node = w->h[0].node;
-	mg_seqno	last_of_1_6;
 
-	w->h[2].flipped_flags = MG_FRAME_BEFORE_1_7;
+	w->h[0].flipped_flags = AS_PREVIOUS | MG_FRAME_ADMITS_PREVIOUS;
 	run_for(w, 3 * SECOND_US, 10);
-	report_update(w, 0);
-	assert_false(node->refuses_1_6);
-	assert_true(mg_node_hears_1_6(node));
-	assert_false(mg_node_is_past_1_6(node));
-
+	assert_false(mg_hears_old_member(w->h[1].node));
+	w->h[0].flipped_flags = AS_PREVIOUS;
 	run_for(w, SECOND_US, 0);
-	last_of_1_6 = mg_node_delivered(node);
-	w->h[2].flipped_flags = 0;
-	run_for(w, SECOND_US, 0);
-	report_update(w, 0);
-	run_for(w, 3 * SECOND_US, 0);
-	assert_false(mg_node_hears_1_6(node));
-	assert_false(mg_node_is_past_1_6(node));
-
-	run_for(w, 3 * SECOND_US, 10);
-	assert_true(mg_node_is_past_1_6(node));
-	assert_true(mg_cert_floor(node->cert) > last_of_1_6);
+	assert_true(mg_hears_old_member(w->h[1].node));
 }
 
-/* Restarts node 2 with release 1.6. */
+/* The leader would order the writesets of the outdated member. */
 static void
-return_to_1_6(world *w)
+a_previous_leader_must_have_no_outdated_member(void **state)
 {
-	w->h[2].flipped_flags = MG_FRAME_BEFORE_1_7;
+	world	   *w = *state;
+
+	w->h[0].flipped_flags = AS_PREVIOUS | MG_FRAME_ADMITS_PREVIOUS;
+	w->h[2].flipped_flags = AS_OUTDATED;
+	run_for(w, SECOND_US, 0);
+	assert_true(w->h[1].node->now_us - w->h[1].node->leader_us > SECOND_US / 4);
+}
+
+/* Tells the nodes in that set that their extensions are updated, for a second without load. */
+static void
+report_updates(world *w, uint32_t nodes)
+{
+	for (int k = 0; k < 4; k++)
+	{
+		for (int i = 0; i < w->n; i++)
+		{
+			if ((nodes & 1 << i) == 0)
+				continue;
+			feed(w, i, &(mg_input) {.type = MG_IN_SEEN,.last_seen = w->h[i].node->seen_to_come,
+				 .up = true});
+			run_effects(w, i);
+		}
+		run_for(w, SECOND_US / 4, 0);
+	}
+}
+
+static void
+the_upgrade_waits_for_each_member_and_extension(void **state)
+{
+	world	   *w = *state;
+
+	w->h[2].flipped_flags = AS_PREVIOUS;
+	run_for(w, SECOND_US, 10);
+	report_updates(w, 0x3);
+	assert_int_equal(stage_of(w, 0), MG_UPGRADE_ADMITS);
+
+	w->h[2].flipped_flags = 0;
+	report_updates(w, 0x3);
+	assert_int_equal(stage_of(w, 0), MG_UPGRADE_READY);
+	assert_int_equal(stage_of(w, 2), MG_UPGRADE_REFUSES);
+
+	report_updates(w, 0x4);
+	for (int i = 0; i < w->n; i++)
+		assert_int_equal(stage_of(w, i), MG_UPGRADE_COMPLETE);
+
+	/* A node learns of it from the others, without an updated extension. */
+	restart(w, 1);
+	run_for(w, 3 * SECOND_US, 0);
+	assert_int_equal(stage_of(w, 1), MG_UPGRADE_COMPLETE);
+}
+
+static void
+return_to_previous(world *w)
+{
+	w->h[2].flipped_flags = AS_PREVIOUS;
 	restart(w, 2);
 	run_for(w, 8 * SECOND_US, 0);
 }
 
 /* Only a follower's extension is updated, and the leader restarts. */
 static void
-release_1_6_is_refused_after_the_upgrade(void **state)
+the_previous_release_is_refused_after_an_update(void **state)
 {
 	world	   *w = *state;
 
-	report_update(w, 1);
-	run_for(w, 3 * SECOND_US, 10);
-	assert_true(mg_node_is_past_1_6(w->h[1].node));
 	run_for(w, SECOND_US, 0);
+	assert_int_equal(mg_load_u16(w->h[0].saved), 2 + MG_PREVIOUS_RELEASE);
+	report_updates(w, 0x2);
 	for (int i = 0; i < w->n; i++)
-		assert_int_equal(mg_load_u16(w->h[i].saved), 3);
+		assert_int_equal(mg_load_u16(w->h[i].saved), 2 + MG_RELEASE);
 	restart(w, 0);
-	assert_true(w->h[0].node->refuses_1_6);
+	assert_int_equal(stage_of(w, 0), MG_UPGRADE_REFUSES);
 	run_for(w, 3 * SECOND_US, 0);
 
-	return_to_1_6(w);
+	return_to_previous(w);
 	assert_int_equal(mg_node_view(w->h[0].node)->n, 2);
-	assert_false(mg_node_hears_1_6(w->h[0].node));
 
 	node_start(w, 2, 0, false);
 	join(w, 2, w->h[0].address);
@@ -213,31 +252,26 @@ release_1_6_is_refused_after_the_upgrade(void **state)
 	assert_int_equal(w->h[2].snapshots, 0);
 }
 
-/* The other nodes get no frame in which node 1 refuses release 1.6. */
-static void
-refuse_unnoticed(world *w)
-{
-	w->h[1].flipped_flags = MG_FRAME_ADMITS_1_6;
-	report_update(w, 1);
-}
-
 static void
 a_member_that_the_leader_admits_is_heard(void **state)
 {
 	world	   *w = *state;
 
-	refuse_unnoticed(w);
-	run_for(w, 3 * SECOND_US, 10);
-	assert_false(mg_node_is_past_1_6(w->h[1].node));
-
+	/* The other nodes get no frame in which node 1 refuses the previous release. */
+	feed(w, 1, &(mg_input) {.type = MG_IN_SEEN,.last_seen = w->h[1].node->seen_to_come,.up = true});
+	w->h[1].flipped_flags = MG_FRAME_ADMITS_PREVIOUS;
+	run_effects(w, 1);
 	run_for(w, SECOND_US, 0);
-	return_to_1_6(w);
+	assert_int_equal(stage_of(w, 0), MG_UPGRADE_ADMITS);
+
+	return_to_previous(w);
 	assert_int_equal(mg_node_view(w->h[1].node)->n, 3);
-	assert_true(mg_node_hears_1_6(w->h[1].node));
+	report_updates(w, 0x2);
+	assert_int_equal(stage_of(w, 1), MG_UPGRADE_REFUSES);
 }
 
 static void
-a_joiner_of_1_6_loses_its_admission(void **state)
+a_joiner_of_the_previous_release_loses_its_admission(void **state)
 {
 	world	   *w = three_members_of(4, test_random());
 	mg_node    *leader = w->h[0].node;
@@ -245,7 +279,7 @@ a_joiner_of_1_6_loses_its_admission(void **state)
 
 	(void) state;
 	settle(w, 3);
-	w->h[3].flipped_flags = MG_FRAME_BEFORE_1_7;
+	w->h[3].flipped_flags = AS_PREVIOUS;
 	w->h[3].role = MG_ROLE_ARBITRATOR;
 	node_start(w, 3, 0, false);
 	join(w, 3, w->h[0].address);
@@ -259,10 +293,10 @@ a_joiner_of_1_6_loses_its_admission(void **state)
 			joiner = -1;
 	}
 	assert_true(joiner >= 0 && leader->peers[joiner].kind == MG_PEER_LEARNER);
-	report_update(w, 0);
+	report_updates(w, 0x7);
 	run_for(w, 3 * SECOND_US, 10);
 	assert_int_equal(mg_view_size(mg_node_view(leader)), 3);
-	assert_true(mg_node_is_past_1_6(leader));
+	assert_int_equal(stage_of(w, 0), MG_UPGRADE_COMPLETE);
 	world_free(w);
 }
 
@@ -292,12 +326,16 @@ main(void)
 		cmocka_unit_test_setup_teardown(crossed_links_are_replaced, begin, end),
 		cmocka_unit_test_setup_teardown(a_wrong_key_shortens_the_wait, begin, end),
 		cmocka_unit_test_setup_teardown(a_message_for_another_node_is_ignored, begin, end),
-		cmocka_unit_test_setup_teardown(a_release_before_1_6_is_refused, begin, end),
-		cmocka_unit_test_setup_teardown(the_upgrade_waits_for_each_member_and_the_floor, begin,
+		cmocka_unit_test_setup_teardown(an_outdated_release_is_refused, begin, end),
+		cmocka_unit_test_setup_teardown(a_previous_leader_must_have_ended_its_own_upgrade, begin,
 										end),
-		cmocka_unit_test_setup_teardown(release_1_6_is_refused_after_the_upgrade, begin, end),
+		cmocka_unit_test_setup_teardown(a_previous_leader_must_have_no_outdated_member, begin, end),
+		cmocka_unit_test_setup_teardown(the_upgrade_waits_for_each_member_and_extension, begin,
+										end),
+		cmocka_unit_test_setup_teardown(the_previous_release_is_refused_after_an_update, begin,
+										end),
 		cmocka_unit_test_setup_teardown(a_member_that_the_leader_admits_is_heard, begin, end),
-		cmocka_unit_test(a_joiner_of_1_6_loses_its_admission),
+		cmocka_unit_test(a_joiner_of_the_previous_release_loses_its_admission),
 		cmocka_unit_test_setup_teardown(an_eviction_damages_no_frame, begin, end),
 	};
 

@@ -177,24 +177,20 @@ a_request_in_parts_is_sent_once(void **state)
 	world_free(w);
 }
 
-/* Release 1.6 would end the session of a member with so many locks. */
 static void
-the_old_limit_applies_only_beside_release_1_6(void **state)
+the_memory_of_many_locks_is_freed(void **state)
 {
-	(void) state;
-	for (int is_old = 0; is_old <= 1; is_old++)
-	{
-		world	   *w = three_members(seed_of_run());
+	const uint32_t n_rows = 1 << 18;
+	world	   *w = three_members(seed_of_run());
 
-		w->h[LEADER].flipped_flags = is_old ? MG_FRAME_BEFORE_1_7 : 0;
-		settle(w, w->n);
-		request(w, HOLDER, MG_LOCK_ROW);
-		request_rows(w, HOLDER, 2, MG_LOCKS_MAX_1_6, true);
-		assert_int_equal(w->h[HOLDER].node->locks.n_locks, is_old ? 1 : MG_LOCKS_MAX_1_6);
-		send_op(w, HOLDER, (mg_lock_op) {.type = MG_LOCK_RELEASE,.tag = 2});
-		assert_in_range(w->h[HOLDER].node->locks.own[0].ops.cap, 1, 1024);
-		world_free(w);
-	}
+	(void) state;
+	settle(w, w->n);
+	request(w, HOLDER, MG_LOCK_ROW);
+	request_rows(w, HOLDER, 2, n_rows, true);
+	assert_int_equal(w->h[HOLDER].node->locks.n_locks, n_rows);
+	send_op(w, HOLDER, (mg_lock_op) {.type = MG_LOCK_RELEASE,.tag = 2});
+	assert_in_range(w->h[HOLDER].node->locks.own[0].ops.cap, 1, 1024);
+	world_free(w);
 }
 
 int
@@ -207,7 +203,7 @@ main(void)
 		cmocka_unit_test(a_crashed_waiter_gets_no_advisory_lock),
 		cmocka_unit_test(a_waiter_gets_its_lock_if_the_link_returns_at_once),
 		cmocka_unit_test(a_request_in_parts_is_sent_once),
-		cmocka_unit_test(the_old_limit_applies_only_beside_release_1_6),
+		cmocka_unit_test(the_memory_of_many_locks_is_freed),
 	};
 
 	cmocka_set_test_filter(getenv("MG_TEST"));

@@ -344,7 +344,7 @@ damaged_frames_are_refused_and_counted(void **state)
 	world	   *w = world_new(1, seed_of_run() + 7000);
 	uint8_t		garbage[300];
 	mg_buf		frame = {0};
-	mg_frame_header fh = {.flags = MG_FRAME_BRANCH | MG_FRAME_SUPPORTED,.incarnation = 99};
+	mg_frame_header fh = {.flags = mg_release_flags(MG_RELEASE, MG_UPGRADE_ADMITS),.incarnation = 99};
 	uint64_t	damaged;
 
 	(void) state;
@@ -729,7 +729,7 @@ a_joiner_does_not_stumble_over_its_own_log(void **state)
 static void
 refuse(solo *s, uint64_t whom)
 {
-	mg_frame_header fh = {.flags = MG_FRAME_BRANCH | MG_FRAME_SUPPORTED,.incarnation = 5,.member = 1,.epoch = 1};
+	mg_frame_header fh = {.flags = mg_release_flags(MG_RELEASE, MG_UPGRADE_ADMITS),.incarnation = 5,.member = 1,.epoch = 1};
 	mg_buf		frame = {0};
 	mg_view		view = {.id = 1,.epoch = 1,.n = 1};
 	size_t		mark;

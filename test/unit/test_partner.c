@@ -122,7 +122,7 @@ begin(int n)
 	for (int i = 0; i < n; i++)
 	{
 		node_start(t.w, i, 0, true);
-		t.w->h[i].ws_flags = MG_WS_UPGRADED;	/* as in every cluster without release 1.6 */
+		t.w->h[i].ws_flags = MG_WS_UPGRADED;	/* as in every writeset of a transaction */
 	}
 	bootstrap(t.w, 0);
 	for (int i = 1; i < n; i++)

@@ -208,7 +208,7 @@ a_leader_hears_of_its_end_from_any_member(void **state)
 	world	   *w = three_members(seed_of_run() + 13400);
 	const mg_node *leader = w->h[0].node;
 	const mg_node *other = w->h[2].node;
-	mg_frame_header fh = {.flags = MG_FRAME_BRANCH | MG_FRAME_SUPPORTED,.incarnation = other->config.incarnation,.cluster_hash = other->cluster_hash,
+	mg_frame_header fh = {.flags = mg_release_flags(MG_RELEASE, MG_UPGRADE_ADMITS),.incarnation = other->config.incarnation,.cluster_hash = other->cluster_hash,
 	.epoch = leader->epoch,.life = other->life,.member = other->self};
 
 	(void) state;
@@ -229,7 +229,7 @@ a_leader_of_the_past_keeps_nobody_out(void **state)
 {
 	world	   *w = three_members_of(4, seed_of_run() + 13500);
 	uint64_t	epoch = mg_node_epoch(w->h[0].node);
-	mg_frame_header fh = {.flags = MG_FRAME_BRANCH | MG_FRAME_SUPPORTED,.incarnation = 5,.epoch = epoch - 1,.member = 1};
+	mg_frame_header fh = {.flags = mg_release_flags(MG_RELEASE, MG_UPGRADE_ADMITS),.incarnation = 5,.epoch = epoch - 1,.member = 1};
 	mg_buf		refusal = {0};
 
 	(void) state;

@@ -203,10 +203,7 @@ put_notice(mg_node *node, int i, uint64_t whom, uint8_t flags)
 	encode_notice(node, i, node->config.address, &node->branches.own, whom, flags);
 }
 
-/*
- * Tells peer i if the branch is superseded.  Release 1.6 ignores this notice, because the frame's
- * hash is not that of the named branch.
- */
+/* Tells peer i if the branch is superseded. */
 void
 mg_branch_relay_superseder(mg_node *node, int i)
 {
@@ -478,10 +475,7 @@ on_notice(mg_node *node, const mg_frame_header *fh, const notice *n)
 	remember(node, n);
 	if (n->whom == node->config.incarnation)
 		on_answer(node, n);
-
-	/* Release 1.6 has not told its operator that a bootstrap closes other branches. */
-	if ((n->flags & NOTICE_PRIMARY) != 0 && fh->member != 0 &&
-		(fh->flags & MG_FRAME_BEFORE_1_7) == 0)
+	if ((n->flags & NOTICE_PRIMARY) != 0 && fh->member != 0)
 		supersede(node, n);
 	if ((n->flags & NOTICE_UNASKED) == 0 || mg_is_arbitrator(node))
 		return;

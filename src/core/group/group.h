@@ -28,6 +28,7 @@
 #include "core/node.h"
 #include "core/partner/partner.h"
 #include "core/reads.h"
+#include "core/release.h"
 #include "core/sites.h"
 #include "core/slow_leader.h"
 #include "core/sole_writer.h"
@@ -274,8 +275,8 @@ typedef struct mg_peer
 	int64_t		heard_us;
 	char		sql_address[MG_ADDRESS_BYTES_MAX];
 	bool		spoke;			/* this process has heard it */
-	bool		runs_1_7;		/* its last frame lacked MG_FRAME_BEFORE_1_7 */
-	bool		refuses_1_6;	/* that frame was a member's, and lacked MG_FRAME_ADMITS_1_6 too */
+	int			release;		/* the release number in its last frame (core/release.h) */
+	mg_upgrade_stage stage;		/* its stage, if it is a member of this release; else ADMITS */
 	bool		knows_self;		/* it has data, and its newest view holds this node in a life that was its own */
 	uint32_t	reach;			/* so many entries are in its log, 0: not told */
 	uint32_t	told_life;		/* it has told its address itself in this life: only a view of a later one knows better */
@@ -648,9 +649,14 @@ struct mg_node
 	int64_t		yields_us;		/* ... and nothing is ordered until then */
 	int64_t		commit_us;		/* when `committed` last moved */
 	mg_pace		pace;
-	int64_t		old_member_us;	/* when a member older than release 1.6 was last heard, 0: never */
-	mg_seqno	all_1_7_from;	/* no writeset from this seqno on is of release 1.6; 0: not known */
-	bool		refuses_1_6;	/* see core/release.h; it is part of the saved state */
+	struct
+	{
+		int			oldest_release; /* earlier releases are refused for good; this is saved */
+		bool		is_ready;	/* the conditions of MG_UPGRADE_READY held at the last test */
+		bool		is_complete;	/* this node has reached MG_UPGRADE_COMPLETE */
+		int64_t		old_member_us;	/* when a member was last refused as too old; 0: never */
+		int64_t		old_in_view_us; /* the same for a generation that the newest view names */
+	}			upgrade;		/* see core/release.h */
 	uint64_t	frames_damaged;
 	uint64_t	held_back_us;	/* leader: so long commits have waited for a member that lags ... */
 	int64_t		held_back_since;	/* ... and wait now, 0: they do not */
@@ -887,13 +893,16 @@ extern void mg_send_frames(mg_node *node);
 extern void mg_peers_tick(mg_node *node);
 
 /* core/release.c */
-#define MG_OLD_RELEASE		"runs a release of mgrepl before 1.6"
-#define MG_OLD_RELEASE_HINT	"Upgrade all nodes and arbitrators to 1.6 first, or stop them all and upgrade them together."
+#define MG_OLD_RELEASE		"has not completed the upgrade to mgrepl " MG_PREVIOUS_RELEASE_NAME
+#define MG_OLD_RELEASE_HINT	"Upgrade all nodes, arbitrators and extensions to " MG_PREVIOUS_RELEASE_NAME \
+	" first, or stop them all and upgrade them together."
+extern bool mg_is_old_release(const mg_node *node, const mg_frame_header *fh);
+extern void mg_release_note_old_frame(mg_node *node, const mg_frame_header *fh);
 extern bool mg_hears_old_member(const mg_node *node);
-#define MG_LATE_RELEASE		"runs mgrepl 1.6, but the upgrade to 1.7 is complete"
+#define MG_LATE_RELEASE		"runs mgrepl " MG_PREVIOUS_RELEASE_NAME ", but the cluster has been upgraded to " MG_RELEASE_NAME
 extern bool mg_is_late_release(const mg_node *node, const mg_frame_header *fh);
 extern void mg_release_note_frame(mg_node *node, int i, const mg_frame_header *fh);
-extern void mg_release_on_updated(mg_node *node);
+extern void mg_release_on_report(mg_node *node, bool is_updated, bool is_complete);
 extern void mg_release_tick(mg_node *node);
 extern void mg_put_payload(mg_node *node, const mg_pending *p);
 extern void mg_put_payload_except(mg_node *node, uint32_t omitted, const mg_pending *p);

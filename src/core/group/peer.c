@@ -366,10 +366,9 @@ frame_begin(mg_node *node, mg_buf *frame, int i)
 			.cluster_hash = node->cluster_hash,
 			.epoch = node->epoch,
 			.life = node->life,
-			.flags = MG_FRAME_LIVES | MG_FRAME_HISTORY | MG_FRAME_BRANCH | MG_FRAME_READS | MG_FRAME_LOCKS |
+			.flags = mg_release_flags(MG_RELEASE, mg_node_upgrade_stage(node)) |
 			MG_FRAME_MARKS | MG_FRAME_RELAYS | (node->config.compress ? MG_FRAME_COMPRESSED : 0) |
-			(node->leading ? MG_FRAME_LEADING : 0) | (node->config.ahead ? MG_FRAME_TRIALS : 0) |
-			(node->refuses_1_6 ? 0 : MG_FRAME_ADMITS_1_6) | MG_FRAME_SUPPORTED,
+			(node->leading ? MG_FRAME_LEADING : 0),
 			.member = node->self,
 			.reach = log_reach(node),
 			.was = node->was

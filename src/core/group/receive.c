@@ -521,7 +521,7 @@ on_other_version(mg_node *node, const mg_frame_header *fh, mg_reader *r, uint16_
 }
 
 /*
- * Releases 1.1 to 1.5 have this protocol version, and would admit this node.  Only their leader
+ * Releases from 1.1 on have this protocol version, and may admit this node.  Only their leader
  * ends a join: any other member may be one that the upgraded cluster has left behind.
  */
 static void
@@ -530,8 +530,7 @@ on_old_release(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 	mg_reader	body;
 	mg_msg_type type;
 
-	if (fh->member != 0 && (node->self == 0 || fh->cluster_hash == node->cluster_hash))
-		node->old_member_us = node->now_us;
+	mg_release_note_old_frame(node, fh);
 	if (!mg_msg_next(r, &type, &body))
 		return;
 	if (type == MG_MSG_JOIN_REQUEST)
@@ -915,7 +914,7 @@ mg_on_receive(mg_node *node, const mg_input *in)
 					mg_member_label(node, NULL, fh.member).text, in->text);
 		return;
 	}
-	if ((fh.flags & (MG_FRAME_SUPPORTED | MG_FRAME_BEFORE_1_6)) != MG_FRAME_SUPPORTED)
+	if (mg_is_old_release(node, &fh))
 	{
 		node->frames_damaged++;
 		log_refused(node, "frame from %s refused: it " MG_OLD_RELEASE ". " MG_OLD_RELEASE_HINT,

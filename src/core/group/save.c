@@ -10,7 +10,10 @@
 
 #define STATE_VERSION			1
 #define STATE_VERSION_VOTERS	2	/* a view keeps votes; release 1.4 must not resume from it */
-#define STATE_VERSION_UPGRADED	3	/* the node refuses release 1.6, and must not run it either */
+
+/* The node refuses the releases before this number, and must not run them either. */
+#define STATE_VERSION_REQUIRING(release)	(STATE_VERSION_VOTERS + (release))
+#define STATE_VERSION_MAX		STATE_VERSION_REQUIRING(MG_RELEASE)
 
 /*
  * Frames carry a hash of the cluster's name, UUID and branch, so that those of others are
@@ -36,8 +39,8 @@ mg_state_rehash(mg_node *node)
 static uint16_t
 version_for(const mg_node *node)
 {
-	if (node->refuses_1_6)
-		return STATE_VERSION_UPGRADED;
+	if (node->upgrade.oldest_release > 0)
+		return (uint16_t) STATE_VERSION_REQUIRING(node->upgrade.oldest_release);
 	return node->latest.keeps_votes || node->old.keeps_votes ? STATE_VERSION_VOTERS : STATE_VERSION;
 }
 
@@ -79,7 +82,7 @@ mg_state_save(mg_node *node)
 bool
 mg_state_format_is_unknown(const void *bytes, size_t len)
 {
-	return len >= 2 && mg_load_u16(bytes) > STATE_VERSION_UPGRADED;
+	return len >= 2 && mg_load_u16(bytes) > STATE_VERSION_MAX;
 }
 
 static bool
@@ -87,7 +90,7 @@ read_version(mg_reader *r)
 {
 	uint16_t	version = mg_read_u16(r);
 
-	return version >= STATE_VERSION && version <= STATE_VERSION_UPGRADED;
+	return version >= STATE_VERSION && version <= STATE_VERSION_MAX;
 }
 
 bool
@@ -173,7 +176,8 @@ mg_state_restore(mg_node *node, const void *bytes, size_t len)
 				  mg_branch_name_of(branch.id).text, mg_branch_name_of(node->branches.own.id).text);
 		return;
 	}
-	node->refuses_1_6 = mg_load_u16(bytes) == STATE_VERSION_UPGRADED;
+	if (mg_load_u16(bytes) > STATE_VERSION_REQUIRING(node->upgrade.oldest_release))
+		node->upgrade.oldest_release = mg_load_u16(bytes) - STATE_VERSION_REQUIRING(0);
 	node->branches.sought = sought;
 	mg_state_rehash(node);
 	node->promised = node->seen_epoch = promised;

@@ -56,7 +56,6 @@ typedef struct mg_locks
 	mg_own_locks *own;			/* by slot */
 	uint32_t	n_own;
 	uint32_t	n_locks;
-	uint32_t	locks_max;
 	mg_buf		to_owner;
 
 	/* as the leader */

@@ -6,7 +6,6 @@
 #include "core/group/group.h"
 #include "core/lock/fence.h"
 #include "core/lock/leader.h"
-#include "core/release.h"
 
 /* ---- from the owner ---- */
 
@@ -52,9 +51,9 @@ send_locks(mg_locks *locks, const mg_own_locks *own, uint32_t from)
 }
 
 static uint32_t
-limit_for(const mg_locks *locks, const mg_lock_op *op)
+limit_for(const mg_lock_op *op)
 {
-	return locks->locks_max - (op->kind == MG_LOCK_ROW ? MG_LOCKS_RESERVE : 0);
+	return MG_LOCKS_MAX - (op->kind == MG_LOCK_ROW ? MG_LOCKS_RESERVE : 0);
 }
 
 static void
@@ -67,7 +66,7 @@ acquire(mg_locks *locks, mg_own_locks *own, const mg_lock_op *op)
 	locks->n_locks++;
 	if ((op->flags & MG_LOCK_LAST) == 0)
 		return;
-	if (locks->n_locks <= limit_for(locks, op))
+	if (locks->n_locks <= limit_for(op))
 		send_locks(locks, own, own->n_granted);
 	else
 	{
@@ -80,7 +79,7 @@ acquire(mg_locks *locks, mg_own_locks *own, const mg_lock_op *op)
 static void
 claim(mg_locks *locks, mg_own_locks *own, const mg_lock_op *op)
 {
-	if (locks->n_locks >= limit_for(locks, op) || own->ops.n > own->n_granted)
+	if (locks->n_locks >= limit_for(op) || own->ops.n > own->n_granted)
 		return;
 	mg_lock_ops_add(&own->ops, op);
 	locks->n_locks++;
@@ -151,7 +150,6 @@ mg_locks_input(mg_node *node, const void *bytes, size_t len)
 	mg_lock_op	op;
 
 	node->locks.awake = true;
-	node->locks.locks_max = mg_node_hears_1_6(node) ? MG_LOCKS_MAX_1_6 : MG_LOCKS_MAX;
 	mg_reader_init(&r, bytes, len);
 	while (mg_reader_left(&r) > 0 && mg_lock_op_decode(&r, &op))
 		take_own(node, &op);

@@ -14,7 +14,6 @@
 #define MG_LOCK_OP_BYTES	44
 #define MG_LOCK_SLOTS_MAX	(1u << 18)	/* PostgreSQL's limit for backends */
 #define MG_LOCKS_MAX		(1u << 25)	/* of one member; its owner's budget is far below */
-#define MG_LOCKS_MAX_1_6	(1u << 18)	/* the same while a leader can run release 1.6 */
 #define MG_LOCKS_RESERVE	(1u << 13)	/* of these, not available for rows */
 #define MG_LOCK_LIST_MAX	10000
 #define MG_TABLE_STATES		1024

@@ -199,7 +199,6 @@ mgrepl_lock_blockers(PG_FUNCTION_ARGS)
 		return (Datum) 0;
 	waits = mgrepl_lock_list(MG_LIST_WAITS, &n, &omitted);
 	for (const mg_lock_op *wait = waits; wait < waits + n; wait++)
-		if (wait->mode == 0)	/* not a lock from a leader of release 1.6 */
-			put_wait((ReturnSetInfo *) fcinfo->resultinfo, wait);
+		put_wait((ReturnSetInfo *) fcinfo->resultinfo, wait);
 	return (Datum) 0;
 }

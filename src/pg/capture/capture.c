@@ -58,7 +58,6 @@
 #include "pg/node/error.h"
 #include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
-#include "pg/node/upgrade.h"
 #include "pg/nontable/large_object.h"
 #include "pg/nontable/sequence_unlogged.h"
 #include "pg/util/acting.h"
@@ -786,9 +785,9 @@ mgrepl_capture_locked_row(Relation rel, TupleTableSlot *row, mg_key_strength str
 {
 	/*
 	 * No change follows, because locks are captured last.  Appliers take a writer's lock on the
-	 * table for a prepared transaction, and in release 1.6, so it then needs a writer's keys.
+	 * table for a prepared transaction, so it then needs a writer's keys.
 	 */
-	MgRelInfo  *info = announced(rel, !mgrepl_xact()->preparing && mgrepl_upgrade_is_complete());
+	MgRelInfo  *info = announced(rel, !mgrepl_xact()->preparing);
 	MgRowChange change = {.info = info,.old = row,.lock = strength};
 
 	/*

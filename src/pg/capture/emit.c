@@ -47,7 +47,6 @@
 #include "core/writeset.h"
 #include "pg/capture/emit.h"
 #include "pg/node/error.h"
-#include "pg/node/upgrade.h"
 #include "pg/submit/reserved.h"
 #include "pg/writeset/across.h"
 #include "pg/writeset/capture_event.h"
@@ -703,9 +702,7 @@ mgrepl_capture_emit(mg_seqno last_seen, uint64 trx_id, uint16 flags, char *to, c
 
 	MG_ASSERT(mgrepl_open.closed);
 	memset(&header, 0, sizeof(header));
-	header.flags = flags | (mgrepl_open.at.n_statements > 0 ? MG_WS_STATEMENT : 0);
-	if (mgrepl_upgrade_is_complete())
-		header.flags |= MG_WS_UPGRADED;
+	header.flags = flags | MG_WS_UPGRADED | (mgrepl_open.at.n_statements > 0 ? MG_WS_STATEMENT : 0);
 	header.database = mgrepl_database_number();
 	header.last_seen = last_seen;
 	header.trx_id = trx_id;

@@ -73,7 +73,6 @@
 #include "pg/capture/relation.h"
 #include "pg/catalog/fingerprint.h"
 #include "pg/node/counters.h"
-#include "pg/node/upgrade.h"
 #include "pg/nontable/sequence.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/capture_event.h"
@@ -177,12 +176,12 @@ has_unique_keys(const MgIndexKey *key)
 
 /*
  * Returns true if a row of an exclusion constraint also needs the key of the whole constraint.
- * Release 1.6 knows no other, and neither does a foreign key that cannot be hashed.
+ * A foreign key that cannot be hashed knows no other.
  */
 static inline bool
 needs_whole_key(const MgIndexKey *key)
 {
-	return key->overlaps && !key->whole && (key->whole_too || !mgrepl_upgrade_is_complete());
+	return key->overlaps && !key->whole && key->whole_too;
 }
 
 /* The table's key hash; notes that renaming it or its schema matters. */
@@ -883,14 +882,6 @@ add_row_key(const MgRelKeys *keys, TupleTableSlot *slot, mg_key_strength strengt
 	add_key(hash, strength);
 }
 
-/* Appliers of release 1.6 need this key to apply an insertion before the row's deletion. */
-static void
-add_new_row_key(const MgRelKeys *keys, TupleTableSlot *slot)
-{
-	if (!mgrepl_upgrade_is_complete())
-		add_row_key(keys, slot, MG_KEY_KEY_SHARE);
-}
-
 static void
 add_foreign_key(const MgForeignKey *key, TupleTableSlot *slot)
 {
@@ -904,11 +895,7 @@ add_foreign_key(const MgForeignKey *key, TupleTableSlot *slot)
 		add_key(whole_hash(key->seed), MG_KEY_KEY_SHARE);
 	}
 	else if (columns_hash(key->columns, key->n_columns, key->seed, false, slot, &hash))
-	{
 		add_key(hash, MG_KEY_KEY_SHARE);
-		if (key->overlaps && !mgrepl_upgrade_is_complete())
-			add_key(whole_hash(key->seed), MG_KEY_KEY_SHARE);
-	}
 }
 
 bool
@@ -966,8 +953,6 @@ mgrepl_keys_insert(MgRelKeys *keys, TupleTableSlot *new, uint64 row)
 		add_index_keys(&keys->indexes[i], new, row, MG_KEY_UPDATE);
 	for (int i = 0; i < keys->n_foreign; i++)
 		add_foreign_key(&keys->foreign[i], new);
-	if (keys->identity < 0)
-		add_new_row_key(keys, new);
 }
 
 void
@@ -1025,10 +1010,7 @@ mgrepl_keys_update(MgRelKeys *keys, Relation rel, TupleTableSlot *old, uint64 ol
 		if (foreign_changed(&keys->foreign[i], rel, old, new))
 			add_foreign_key(&keys->foreign[i], new);
 	if (keys->identity < 0)
-	{
 		add_row_key(keys, old, MG_KEY_UPDATE);
-		add_new_row_key(keys, new);
-	}
 	return key_update ? MG_KEY_UPDATE : MG_KEY_NO_KEY_UPDATE;
 }
 
@@ -1037,7 +1019,7 @@ mgrepl_keys_lock(MgRelKeys *keys, TupleTableSlot *row, uint64 number, mg_key_str
 {
 	mg_key		key = mgrepl_keys_row(keys, row, strength);
 
-	/* A weaker key than that of a change, so that it lets members of 1.6 insert identical rows. */
+	/* A weaker key than that of a change, because an inserted identical row may share it. */
 	if (keys->identity < 0)
 		add_key(key, Min(strength, MG_KEY_NO_KEY_UPDATE));
 	if (key != 0 && (keys->identity < 0 ? keys->n_indexes == 0 : has_unique_keys(&keys->indexes[keys->identity])) &&
@@ -1275,14 +1257,13 @@ mgrepl_keys_row_to_lock(const MgRelKeys *keys, TupleTableSlot *row, mg_key_stren
 
 /*
  * Returns true if some session may name rows by this index, although this one does not.  An index
- * becomes valid or invalid beside the holders of row locks.  Release 1.6 names a row without an
- * identity by the first index in its node's order.
+ * becomes valid or invalid beside the holders of row locks.
  */
 static bool
 is_other_name(const MgRelKeys *keys, const MgIndexKey *key)
 {
 	return key->names_row ||
-		(keys->identity < 0 && has_unique_keys(key) && (!key->valid || !mgrepl_upgrade_is_complete()));
+		(keys->identity < 0 && has_unique_keys(key) && !key->valid);
 }
 
 void

@@ -318,7 +318,7 @@ mgrepl_conditions_reported_in(uint32 member, uint32 database, MgConditionSet *fo
 	*found = 0;
 	SpinLockAcquire(&store->mutex);
 	place = report_place_of(member);
-	is_known = place->member == member && place->report.lists_databases;
+	is_known = place->member == member;
 	for (int i = 0; is_known && i < place->report.n_databases; i++)
 	{
 		const MgAffectedDatabase *affected = &place->report.databases[i];

@@ -61,7 +61,6 @@ typedef struct MgConditionReport
 	MgConditionSet conditions;
 	uint32		forbids;		/* by the conditions that this release does not know */
 	MgBackupChain chain;
-	bool		lists_databases;	/* false for a member of release 1.6 */
 	int			n_databases;
 	MgAffectedDatabase databases[MG_FINDINGS_MAX];
 	int			n_findings;

@@ -155,6 +155,7 @@ on_client_authentication(Port *port, int status)
 		mgrepl_walsender_start_session(port);
 		mgrepl_home_gate_start_session();
 	}
+	mgrepl_upgrade_follow();
 	mgrepl_block_end_start_session();
 	mgrepl_cancel_start_session();
 	if (status == STATUS_OK)
@@ -198,6 +199,7 @@ on_planner(MG_PLANNER_PARAMETERS)
 	Oid			dumped_table = mgrepl_dump_copied_table(query);
 	PlannerCall call = {.text = text,.options = options,.params = params};
 
+	mgrepl_upgrade_begin_statement();
 	query = mgrepl_sequence_before_plan(query);
 	mgrepl_index_switch_before_plan(query);
 	mgrepl_hide_before_plan(query);
@@ -293,6 +295,7 @@ on_check_permissions(MG_PERMISSION_PARAMETERS)
 static void
 on_executor_start(QueryDesc *query, int flags)
 {
+	mgrepl_upgrade_begin_statement();
 	before_query(query, flags);
 
 	if (mgrepl_retry_is_repetition(query))
@@ -475,6 +478,7 @@ on_process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	bool		outer;
 	bool		suspended;
 
+	mgrepl_upgrade_begin_statement();
 	check_final_error(pstmt);
 	(void) mgrepl_login_check();
 	mgrepl_barrier_before_utility(pstmt->utilityStmt);

@@ -6,6 +6,8 @@
  */
 #include "postgres.h"
 
+#include <signal.h>
+
 #include "access/htup_details.h"
 #include "access/transam.h"
 #include "catalog/pg_proc.h"
@@ -14,15 +16,18 @@
 #include "storage/lock.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
+#include "utils/memutils.h"
 #include "utils/syscache.h"
 
 #include "pg/lock/advisory_locks.h"
 #include "pg/lock/cluster_locks.h"
 #include "pg/lock/held_locks.h"
+#include "pg/node/upgrade.h"
 #include "pg/patch/builtins.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry.h"
 #include "pg/util/compat.h"
+#include "pg/util/defaults.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/ready.h"
@@ -253,6 +258,66 @@ release_advisory(const Advisory *which, FunctionCallInfo fcinfo)
 	return which->own(fcinfo);
 }
 
+/* ---- the switch to transparent mode after an upgrade ---- */
+
+/*
+ * A session holds this lock once it has requested an advisory lock under the previous default mode.
+ * pg_advisory_unlock_all() releases both kinds, because they have the same lock method.
+ */
+static const LOCKTAG local_holder_tag = {
+	.locktag_field1 = (uint32) (ADVISORY_SEED >> 32),
+	.locktag_field2 = (uint32) ADVISORY_SEED,
+	.locktag_type = LOCKTAG_USERLOCK,
+	.locktag_lockmethodid = USER_LOCKMETHOD
+};
+
+static Datum
+take_before_switch(const Advisory *which, FunctionCallInfo fcinfo)
+{
+	Datum		result;
+
+	(void) LockAcquire(&local_holder_tag, AccessShareLock, true, false);
+	result = mgrepl_cluster_locks_apply() ? reserve_advisory(which, fcinfo) : which->own(fcinfo);
+
+	/* The provider may have listed the locks before this one was requested. */
+	if (mgrepl_upgrade_has_switched())
+		ereport(FATAL,
+				(errcode(ERRCODE_ADMIN_SHUTDOWN),
+				 errmsg("terminating connection because its advisory lock is unknown to other "
+						"nodes"),
+				 errdetail("The cluster has switched to transparent mode.")));
+	return result;
+}
+
+void
+mgrepl_advisory_end_local_holders(void)
+{
+	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "mgrepl advisory locks",
+												  ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(context);
+	const LockData *all = GetLockStatusData();
+	List	   *pids = NIL;
+
+	for (const LockInstanceData *lock = all->locks; lock < all->locks + all->nelements; lock++)
+		if (lock->pid != 0 && memcmp(&lock->locktag, &local_holder_tag, sizeof(LOCKTAG)) == 0)
+			pids = lappend_int(pids, lock->pid);
+	for (const LockInstanceData *lock = all->locks; lock < all->locks + all->nelements; lock++)
+	{
+		if (lock->locktag.locktag_type != LOCKTAG_ADVISORY || !list_member_int(pids, lock->pid))
+			continue;
+		pids = list_delete_int(pids, lock->pid);
+		ereport(LOG,
+				(errmsg("mgrepl: terminating process %d because its advisory locks are unknown to "
+						"other nodes", lock->pid),
+				 errdetail("The cluster has switched to transparent mode.")));
+		(void) kill(lock->pid, SIGTERM);
+	}
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(context);
+}
+
+/* ---- PostgreSQL's functions ---- */
+
 /* A function that waits returns void, which an alias with another result type reads as zero. */
 static Datum
 take_advisory(PG_FUNCTION_ARGS)
@@ -266,9 +331,13 @@ take_advisory(PG_FUNCTION_ARGS)
 	if (which->releases)
 		return release_advisory(which, fcinfo);
 
+	mgrepl_upgrade_follow();
+
 	/* A parallel worker is a holder of its own, whose locks end with it. */
 	if (mgrepl_is_transparent() && mgrepl_ddl_is_replicated_here())
 		is_held = BoolGetDatum(hold_advisory(which, fcinfo));
+	else if (mgrepl_mode_is_previous_default() && mgrepl_ddl_is_replicated_here())
+		is_held = take_before_switch(which, fcinfo);
 	else if (mgrepl_cluster_locks_apply())
 		is_held = reserve_advisory(which, fcinfo);
 	else

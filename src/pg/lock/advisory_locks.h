@@ -16,4 +16,11 @@ extern void mgrepl_advisory_locks_install(void);
 /* Raises PostgreSQL's error for PREPARE if both the session and its transaction hold a lock. */
 extern void mgrepl_advisory_check_prepare(void);
 
+/*
+ * For the provider, right after the switch of the default mode (pg/node/upgrade.h).  Terminates the
+ * sessions that hold or await an advisory lock which they requested under the previous default,
+ * because a session on another node could get the same lock.
+ */
+extern void mgrepl_advisory_end_local_holders(void);
+
 #endif							/* MGREPL_ADVISORY_LOCKS_H */

@@ -16,7 +16,6 @@
 #include "pg/lock/open_writers.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
-#include "pg/node/upgrade.h"
 #include "pg/patch/snapshots.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/submit/wait.h"
@@ -58,7 +57,7 @@ mgrepl_deferrable_is_requested(void)
 static bool
 may_ask(void)
 {
-	return mgrepl_upgrade_is_complete() && !mgrepl_dirty_reads && mgrepl_sync_wait_is_possible();
+	return !mgrepl_dirty_reads && mgrepl_sync_wait_is_possible();
 }
 
 static void

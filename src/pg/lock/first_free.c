@@ -21,7 +21,6 @@
 #include "pg/lock/row_locks.h"
 #include "pg/node/counters.h"
 #include "pg/node/order.h"
-#include "pg/node/upgrade.h"
 #include "pg/patch/plan_nodes.h"
 #include "pg/shortcut/analysis.h"
 #include "pg/shortcut/state.h"
@@ -331,7 +330,7 @@ mgrepl_first_free_choose(MgFirstFree *search, TupleTableSlot *row)
 	int			n_busy;
 	bool		is_granted;
 
-	if (window < 2 || IsolationUsesXactSnapshot() || !mgrepl_upgrade_is_complete() ||
+	if (window < 2 || IsolationUsesXactSnapshot() ||
 		!name_candidate(search->locks, row, &candidates.names[0]))
 		return row;
 	if (mgrepl_row_is_kept(&candidates.names[0]))

@@ -19,7 +19,6 @@
 #include "pg/node/final_error.h"
 #include "pg/node/lock_budget.h"
 #include "pg/node/lock_slots.h"
-#include "pg/node/upgrade.h"
 #include "pg/submit/reservation.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/open_writeset.h"
@@ -351,14 +350,6 @@ count_excess(const HeldKey *table, const mg_lock_op *lock)
 	return escalation;
 }
 
-/* Beside release 1.6, an escalation blocks all writers, which is too much for a load. */
-static bool
-may_escalate(const mg_lock_op *lock)
-{
-	return mgrepl_upgrade_is_complete() ||
-		((lock->flags & MG_LOCK_ADDS) == 0 && lock->mode > MG_LOCK_ROW_SHARE);
-}
-
 /*
  * Should the request for an escalation wait?  One server would not wait here, so a statement that
  * limits its waits prefers row locks for as long as it gets them.  After that it waits, unless an
@@ -384,7 +375,7 @@ escalate(Batch *batch, HeldKey *escalation, bool wait)
 	add_to_batch(batch, escalation, MG_LOCK_EXCLUSIVE, wait);
 	batch->locks[0].kind = MG_LOCK_TABLE;
 	batch->locks[0].flags |= MG_LOCK_SOFT;
-	batch->locks[0].prefix = mgrepl_upgrade_is_complete() ? escalation->name.mode : 0;
+	batch->locks[0].prefix = escalation->name.mode;
 	result = request_batch(batch);
 	if (result == MG_LOCK_RESULT_TIMED_OUT)
 		escalation->has_timed_out = true;
@@ -418,7 +409,7 @@ add_row_or_escalate(Batch *batch, const mg_row_key *row, const mg_lock_op *lock)
 		add_row(batch, row, lock);
 		return true;
 	}
-	if ((escalation->count - spare) % ESCALATION_INTERVAL == 1 && may_escalate(lock))
+	if ((escalation->count - spare) % ESCALATION_INTERVAL == 1)
 	{
 		if (!request_rows(batch))
 			return false;
@@ -426,7 +417,7 @@ add_row_or_escalate(Batch *batch, const mg_row_key *row, const mg_lock_op *lock)
 			return true;
 		escalation->is_refused = budget == MG_BUDGET_EXHAUSTED;
 	}
-	if (budget == MG_BUDGET_EXHAUSTED && (escalation->is_refused || !may_escalate(lock)))
+	if (budget == MG_BUDGET_EXHAUSTED && escalation->is_refused)
 		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_EXCESS_ROWS, 1);
 	else
 		add_row(batch, row, lock);

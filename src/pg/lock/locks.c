@@ -57,7 +57,6 @@
 #include "pg/lock/locks.h"
 #include "pg/lock/row_locks.h"
 #include "pg/node/shmem.h"
-#include "pg/node/upgrade.h"
 #include "pg/patch/foreign_keys.h"
 #include "pg/patch/plan_nodes.h"
 #include "pg/submit/takeover.h"
@@ -597,41 +596,15 @@ select_prepared_rows(Relation rel, MgLockedTable *table)
 	return is_complete;
 }
 
-/* Nobody else can have changed a row under these locks, except under KEY SHARE. */
-static bool
-has_changed_all(Relation rel, MgLockedTable *table)
-{
-	TupleTableSlot *slot = table_slot_create(rel, NULL);
-	BlockNumber blocks = RelationGetNumberOfBlocks(rel);
-	bool		all = true;
-
-	for (MgLockedRow *row = table->rows; row < table->rows + table->n && all; row++)
-		all = row->key == NULL && ItemPointerGetBlockNumber(&row->tid) < blocks &&
-			!table_tuple_fetch_row_version(rel, &row->tid, SnapshotSelf, slot);
-	ExecDropSingleTupleTableSlot(slot);
-	return all;
-}
-
 /* ---- tables ---- */
 
-/*
- * For a table without a key.  Returns false if the table must be locked instead of the rows.  An
- * applier of release 1.6 could choose the one of several identical rows that a prepared transaction
- * has locked, so beside it only changes can hold rows.
- */
+/* For a table without a key.  Returns false if the table must be locked instead of the rows. */
 static bool
 lock_by_content(Relation rel, MgLockedTable *table, bool is_prepared)
 {
 	if (!mgrepl_row_locks_apply(rel) || table->has_partial_copies)
 		return false;
-	if (!is_prepared)
-		return true;
-	if (mgrepl_upgrade_is_complete())
-		return select_prepared_rows(rel, table);
-	if (!bms_is_empty(RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY)) || !has_changed_all(rel, table))
-		return false;
-	forget_rows(table, TopSubTransactionId);
-	return true;
+	return !is_prepared || select_prepared_rows(rel, table);
 }
 
 /* Appliers let readers in.  A transaction that is to be prepared needs the same mode. */

@@ -63,7 +63,6 @@
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
-#include "pg/node/upgrade.h"
 #include "pg/patch/foreign_keys.h"
 #include "pg/submit/handover.h"
 #include "pg/submit/reservation.h"
@@ -373,16 +372,6 @@ unique_keys_are_stable(const MgReadTable *table, bool sends_own_key)
 		!mgrepl_local_is_incompatible(table->relid);
 }
 
-/*
- * Returns for how many writers' numbers a read by value is certified by value.  It conflicts with
- * all other writers of its table.  Release 1.6 sends no value keys.
- */
-static int
-writers_by_value(void)
-{
-	return mgrepl_upgrade_is_complete() ? mgrepl_writer_count() : 0;
-}
-
 /* All keys but those of written rows, which the writeset has already.  In the current memory context. */
 static uint32
 collect_keys(mg_key **result, bool definitions)
@@ -392,7 +381,7 @@ collect_keys(mg_key **result, bool definitions)
 	uint32		n_written = mgrepl_capture_serializable(NULL);
 	int			writer = by_row && n_written > 0 && !has_written_local_table() &&
 		mgrepl_value_keys_are_known() ? mgrepl_writer_number() : -1;
-	int			n_writers = writers_by_value();
+	int			n_writers = mgrepl_writer_count();
 	Size		max = 2 * (Size) n_written + (3 + MG_MEMBERS_MAX) * (Size) list_length(tables) +
 		mgrepl_read_set_keys(NULL, n_writers) +
 		(writer >= 0 ? mgrepl_value_keys_of_columns(NULL) : 0);

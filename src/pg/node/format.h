@@ -11,11 +11,15 @@
 
 #include "postgres.h"
 
+#include "core/release.h"
+
 /* Formats of what mgrepl keeps in the database. */
 #define MG_DATA_FORMAT_1_0		1	/* each node has its own sequence positions */
 #define MG_DATA_FORMAT			2	/* sequence positions are the same on all nodes */
 #define MG_DATA_FORMAT_DATABASES 3	/* several databases are replicated (database_map.h) */
-#define MG_DATA_FORMAT_UPGRADED	4	/* the extension is of 1.7 or later (upgrade.h) */
+
+/* The extension is of this release (upgrade.h).  That is format 4 in 1.7, and 5 in 2.0. */
+#define MG_DATA_FORMAT_UPGRADED	(MG_DATA_FORMAT_DATABASES + MG_RELEASE)
 
 /*
  * Halts this node.  "what" names the object and its format, as in "writeset 7 has format 2".

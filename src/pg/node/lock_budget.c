@@ -5,16 +5,12 @@
 
 #include "pg/node/lock_budget.h"
 #include "pg/node/lock_slots.h"
-#include "pg/node/upgrade.h"
 #include "pg/util/guc.h"
 
 #define REPORT_STEP			1024
 #define LARGE_LOCKS			10000	/* a transaction with fewer is never over a larger budget */
 #define SPARE_ROWS			100
 #define PATIENT_LOCKS		32768	/* beyond the budget, before a transaction waits */
-
-/* Even when this budget is exhausted, the node is below the limit of release 1.6. */
-#define BUDGET_BESIDE_1_6	(MG_LOCKS_MAX_1_6 / 3)
 
 static uint32 reported = 0;
 
@@ -43,8 +39,6 @@ mgrepl_lock_budget(uint32 n_locks)
 
 	if (n_locks < Min(budget, LARGE_LOCKS))
 		return MG_BUDGET_AVAILABLE;
-	if (!mgrepl_upgrade_is_complete())
-		budget = Min(budget, BUDGET_BESIDE_1_6);
 	used = pg_atomic_read_u32(&mgrepl_lock_shared->n_locks) - reported + n_locks;
 	if (used < budget)
 		return MG_BUDGET_AVAILABLE;

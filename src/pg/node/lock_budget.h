@@ -4,8 +4,6 @@
  * The budget is shared by all sessions, but only a large transaction is ever over it.  The others
  * go on as usual beside a batch that has used it up.  Sessions report their locks in steps, so a
  * small transaction writes nothing to shared memory.
- *
- * Until all members run release 1.7, the budget is small enough for a leader of release 1.6.
  */
 #ifndef MGREPL_LOCK_BUDGET_H
 #define MGREPL_LOCK_BUDGET_H

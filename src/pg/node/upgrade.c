@@ -1,13 +1,15 @@
 /*
  * pg/node/upgrade.c - see upgrade.h.
  *
- * A marker file records an incomplete upgrade.  It is in a directory that physical copies include,
- * and only its existence matters.
+ * A marker file records an incomplete upgrade.  The switch renames it, and the last step after the
+ * switch removes it.  It is in a directory that physical copies include, and only its existence
+ * matters.  Its name has the release, so that the previous one ignores it after a return.
  */
 #include "pg/node/upgrade.h"
 
 #include <unistd.h>
 
+#include "access/xact.h"
 #include "catalog/pg_database.h"
 #include "commands/dbcommands.h"
 #include "miscadmin.h"
@@ -18,13 +20,18 @@
 #include "pg/node/format.h"
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
+#include "pg/util/defaults.h"
 #include "pg/util/extension.h"
 #include "pg/util/guc.h"
 
-#define MARKER_FILE	"pg_stat/mgrepl.upgrading"
+#define UPGRADING_FILE	"pg_stat/mgrepl.upgrading-to-" MG_RELEASE_NAME
+#define SWITCHED_FILE	"pg_stat/mgrepl.switched-to-" MG_RELEASE_NAME
 
-/* True if the current transaction has found the extension at version 1.7 or later */
+/* True if the current transaction has found the extension at this release's version */
 static bool found_update = false;
+
+/* The start time of the last statement that has followed the cluster's defaults */
+static TimestampTz followed_at = 0;
 
 bool
 mgrepl_upgrade_extension_is_updated(void)
@@ -32,8 +39,8 @@ mgrepl_upgrade_extension_is_updated(void)
 	return pg_atomic_read_u32(&mgrepl_shared->extension_is_updated) != 0;
 }
 
-static bool
-members_are_upgraded(void)
+bool
+mgrepl_upgrade_has_switched(void)
 {
 	return pg_atomic_read_u32(&mgrepl_shared->members_are_upgraded) != 0;
 }
@@ -41,13 +48,32 @@ members_are_upgraded(void)
 bool
 mgrepl_upgrade_is_complete(void)
 {
-	return mgrepl_upgrade_extension_is_updated() && members_are_upgraded();
+	return mgrepl_upgrade_extension_is_updated() && mgrepl_upgrade_has_switched();
 }
 
+/* ---- the defaults ---- */
+
+void
+mgrepl_upgrade_follow(void)
+{
+	mgrepl_defaults_use_previous(!mgrepl_upgrade_has_switched() &&
+								 pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES);
+}
+
+void
+mgrepl_upgrade_begin_statement(void)
+{
+	if (followed_at == GetCurrentStatementStartTimestamp())
+		return;
+	followed_at = GetCurrentStatementStartTimestamp();
+	mgrepl_upgrade_follow();
+}
+
+/* ---- the extension ---- */
+
 /*
- * Keeps release 1.6 from a member's data and its backups.  They can hold prepared transactions with
- * locks on rows without a key, which its appliers would not avoid.  The data of release 1.0 keeps
- * its format until its sequences are converted.
+ * Keeps the previous release from a member's data and its backups, which have no node.state.  The
+ * data of release 1.0 keeps its format until its sequences are converted.
  */
 static void
 raise_data_format(void)
@@ -64,7 +90,7 @@ mgrepl_upgrade_check_extension(void)
 {
 	if (get_database_oid(mgrepl_database, true) != MyDatabaseId)
 		return;
-	found_update = mgrepl_extension_is_at_least(1, 7);
+	found_update = mgrepl_extension_is_at_least(2, 0);
 	if (found_update)
 		raise_data_format();
 }
@@ -77,40 +103,66 @@ mgrepl_upgrade_xact_end(bool is_commit)
 	found_update = false;
 }
 
+/* ---- the marker ---- */
+
+static bool
+exists(const char *path)
+{
+	return access(path, F_OK) == 0;
+}
+
+static void
+set_switched(bool has_switched)
+{
+	(void) pg_atomic_exchange_u32(&mgrepl_shared->members_are_upgraded, has_switched);
+	mgrepl_upgrade_follow();
+}
+
 void
 mgrepl_upgrade_begin(void)
 {
-	pg_atomic_write_u32(&mgrepl_shared->members_are_upgraded, 0);
-	if (mg_statefile_write(MARKER_FILE, MGREPL_VERSION, strlen(MGREPL_VERSION)) != MG_OK)
-		ereport(LOG,
+	if (mg_statefile_write(UPGRADING_FILE, MGREPL_VERSION, strlen(MGREPL_VERSION)) != MG_OK)
+		ereport(ERROR,
 				(errcode_for_file_access(),
-				 errmsg("mgrepl: could not write file \"%s\": %m", MARKER_FILE)));
+				 errmsg("mgrepl: could not write file \"%s\": %m", UPGRADING_FILE)));
+	set_switched(false);
 }
 
 void
 mgrepl_upgrade_load(bool is_member)
 {
-	if (access(MARKER_FILE, F_OK) == 0)
-		pg_atomic_write_u32(&mgrepl_shared->members_are_upgraded, 0);
-	else if (is_member && !mgrepl_upgrade_extension_is_updated())
+	if (exists(UPGRADING_FILE))
+		set_switched(false);
+	else if (is_member && mgrepl_position_data_format() < MG_DATA_FORMAT_UPGRADED)
 		mgrepl_upgrade_begin();
 	else
-		pg_atomic_write_u32(&mgrepl_shared->members_are_upgraded, 1);
+		set_switched(true);
 }
 
 void
-mgrepl_upgrade_advance(bool hears_1_6, bool is_past_1_6)
+mgrepl_upgrade_forget(void)
 {
-	if (members_are_upgraded())
-	{
-		if (hears_1_6)
-			mgrepl_upgrade_begin();
-	}
-	else if (is_past_1_6 && mgrepl_upgrade_extension_is_updated())
-	{
-		(void) durable_unlink(MARKER_FILE, LOG);
-		pg_atomic_write_u32(&mgrepl_shared->members_are_upgraded, 1);
-		ereport(LOG,
-				(errmsg("mgrepl: all members are upgraded, so this node uses only the new locks")));
-	}
+	if (exists(UPGRADING_FILE))
+		(void) durable_unlink(UPGRADING_FILE, ERROR);
+	set_switched(true);
+}
+
+/* If the marker stays, the node switches again after its next start. */
+void
+mgrepl_upgrade_switch(void)
+{
+	(void) durable_rename(UPGRADING_FILE, SWITCHED_FILE, LOG);
+	set_switched(true);
+}
+
+bool
+mgrepl_upgrade_steps_are_due(void)
+{
+	return mgrepl_upgrade_is_complete() && exists(SWITCHED_FILE);
+}
+
+void
+mgrepl_upgrade_note_steps_done(void)
+{
+	(void) durable_unlink(SWITCHED_FILE, LOG);
 }

@@ -1,17 +1,14 @@
 /*
- * pg/node/upgrade.h - tells sessions when they may omit the keys and locks of release 1.6.
+ * pg/node/upgrade.h - tells whether the upgrade to this release is complete.
  *
- * Where release 1.7 narrows or renames a certification key or a lock, a transaction always takes
- * the new one.  Until the upgrade is complete, it also takes the one of 1.6.  Any two concurrent
- * transactions then have a name in common, so each node can switch at its own time, even in the
- * middle of a statement.
+ * An upgrade begins when a member starts on the data of an earlier release.  It lasts across
+ * restarts, until the core reports MG_UPGRADE_COMPLETE (core/release.h): all members run this
+ * release, refuse the previous one, and have updated their extension.  All nodes then switch within
+ * a heartbeat, and a member that is down afterward disables nothing.  A node that was no member at
+ * that time learns of it before it serves.  A new cluster has no upgrade.
  *
- * The core learns a member's release from its frames, so it knows nothing about one that is down.
- * An upgrade therefore lasts across restarts.  It begins when a member starts with an extension
- * older than 1.7, joins by dump, or receives a frame of 1.6.  It is complete when the extension is
- * updated and mg_node_is_past_1_6() holds.  Afterward, a member that is down disables nothing.
- *
- * By then, all members refuse release 1.6 for good, and cannot run it themselves (core/release.h).
+ * Until the switch, a member keeps the built-in defaults of the previous release
+ * (pg/util/defaults.h).  Work that must follow the switch belongs in bgworkers/upgrade_steps.c.
  */
 #ifndef MGREPL_UPGRADE_H
 #define MGREPL_UPGRADE_H
@@ -19,14 +16,23 @@
 #include "postgres.h"
 
 /*
- * Returns true if all members run release 1.7 or later, and no transaction of 1.6 can conflict with
- * this one.  Any process may call it at any time; it only reads shared memory.  Do not cache the
- * result beyond a statement.
+ * Returns true if the cluster has switched, and this node's extension is updated.  Any process may
+ * call these at any time; they only read shared memory.
  */
 extern bool mgrepl_upgrade_is_complete(void);
 
-/* Returns true if the main database has version 1.7 or later of the extension. */
+/* Returns true if the cluster has switched, even if this node returned with an older extension. */
+extern bool mgrepl_upgrade_has_switched(void);
+
+/* Returns true if the main database has this release's version of the extension. */
 extern bool mgrepl_upgrade_extension_is_updated(void);
+
+/*
+ * Gives this process the defaults that the cluster has now.  The second function does so at most
+ * once in a statement, and is for hooks.  Neither allocates nor fails.
+ */
+extern void mgrepl_upgrade_follow(void);
+extern void mgrepl_upgrade_begin_statement(void);
 
 /*
  * Reads the extension's version in the main database.  If it is updated, a member's data gets
@@ -37,16 +43,20 @@ extern void mgrepl_upgrade_xact_end(bool is_commit);
 
 /*
  * Records that the upgrade is incomplete.  A joiner calls this before it loads a dump, which does
- * not tell whether the donor's upgrade is complete.  A file error is only logged.
+ * not tell whether the donor's upgrade is complete.  Raises an error if it cannot.
  */
 extern void mgrepl_upgrade_begin(void);
 
 /*
- * For the provider.  These log a file error and continue.  Call mgrepl_upgrade_load() after
- * mgrepl_upgrade_check_extension() has committed, and mgrepl_upgrade_advance() regularly with the
- * results of core/release.h.
+ * For the provider.  Call mgrepl_upgrade_load() in a transaction, before
+ * mgrepl_upgrade_check_extension().  mgrepl_upgrade_forget() is for data that starts a new cluster.
  */
 extern void mgrepl_upgrade_load(bool is_member);
-extern void mgrepl_upgrade_advance(bool hears_1_6, bool is_past_1_6);
+extern void mgrepl_upgrade_forget(void);
+extern void mgrepl_upgrade_switch(void);
+
+/* For the notifier: are the steps after the switch still to be run?  The answer survives a crash. */
+extern bool mgrepl_upgrade_steps_are_due(void);
+extern void mgrepl_upgrade_note_steps_done(void);
 
 #endif							/* MGREPL_UPGRADE_H */

@@ -57,7 +57,6 @@
 #include "pg/node/final_error.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
-#include "pg/node/upgrade.h"
 #include "pg/nontable/sequence.h"
 #include "pg/nontable/sequence_first.h"
 #include "pg/nontable/sequence_queue.h"
@@ -566,17 +565,9 @@ static uint32
 keys_of(Oid relid, mg_key_strength strength, mg_key keys[MG_MESSAGE_KEYS_MAX])
 {
 	uint32		n = 0;
-	Oid			table;
-	int32		column;
 
 	keys[n++] = mg_key_make(mgrepl_key_hash_database(), MG_KEY_KEY_SHARE);
 	keys[n++] = key_of(relid, strength);
-
-	/* DDL of release 1.6 can change an owned sequence with only the key of its table. */
-	if (!mgrepl_upgrade_is_complete() &&
-		(sequenceIsOwned(relid, DEPENDENCY_AUTO, &table, &column) ||
-		 sequenceIsOwned(relid, DEPENDENCY_INTERNAL, &table, &column)))
-		keys[n++] = key_of(table, MG_KEY_KEY_SHARE);
 	mg_keys_normalize(keys, &n);
 	return n;
 }

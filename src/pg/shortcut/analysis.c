@@ -28,7 +28,6 @@
 #include "pg/capture/install.h"
 #include "pg/capture/keys.h"
 #include "pg/capture/relation.h"
-#include "pg/node/upgrade.h"
 #include "pg/shortcut/analysis.h"
 #include "pg/shortcut/bounds.h"
 #include "pg/util/compat.h"
@@ -497,12 +496,8 @@ add_conflicting_rows(Analysis *analysis, const ModifyTable *plan, Relation rel, 
 	if (!has_regions(rel))
 		return false;
 
-	/*
-	 * Without a unique index or an exclusion constraint, a new row conflicts with no other.  Beside
-	 * release 1.6, it still conflicts with the deletion of an equal row (decision 0123).
-	 */
-	if (plan->operation == CMD_INSERT && mgrepl_keys_count(info->keys) == 0 &&
-		mgrepl_upgrade_is_complete())
+	/* Without a unique index or an exclusion constraint, a new row conflicts with no other. */
+	if (plan->operation == CMD_INSERT && mgrepl_keys_count(info->keys) == 0)
 		return true;
 
 	/* The plan does not show the keys that computed values have. */

@@ -45,7 +45,7 @@ typedef enum MgDirectKind
 	MG_REQUEST_CANCEL,
 	MG_REQUEST_TERMINATE,
 
-	MG_REPORT_DAMAGE,			/* ignored: release 1.6 sends it beside the next one */
+	MG_REPORT_RETIRED,			/* unused; it keeps the numbers of the later kinds */
 	MG_REPORT_CONDITIONS,		/* has its own layout (bgworkers/provider/conditions.h) */
 
 	MG_REQUEST_CHECK_START = 24,	/* the provider answers it (pg/start/check.h) */

@@ -36,7 +36,7 @@ typedef struct Member
 	uint32		weight;
 	char		name[MG_NAME_BYTES_MAX];
 	MgConditionSet certain;		/* its conditions that apply to this database */
-	MgConditionSet possible;	/* with those for which a member of 1.6 names no databases */
+	MgConditionSet possible;	/* with those whose databases it has not reported yet */
 } Member;
 
 typedef struct Members

@@ -52,7 +52,6 @@ char	   *mgrepl_sst_conninfo = NULL;
 bool		mgrepl_auto_rebuild = true;
 bool		mgrepl_sst_keep_old = false;
 char	   *mgrepl_database = NULL;
-char	   *mgrepl_databases = NULL;
 char	   *mgrepl_gcache_dir = NULL;
 int			mgrepl_gcache_size_mb = 1024;
 int			mgrepl_gcache_keep_pages_size_mb = 4096;
@@ -79,7 +78,6 @@ bool		mgrepl_wan_local_reads = false;
 int			mgrepl_segment = 0;
 int			mgrepl_weight = 1;
 bool		mgrepl_leader_follows_writer = true;
-int			mgrepl_quorum = MG_QUORUM_CURRENT;
 int			mgrepl_commit_timeout_ms = 0;
 int			mgrepl_confirm = MG_CONFIRM_AUTO;
 int			mgrepl_preapply_min_ms = 50;
@@ -93,7 +91,6 @@ int			mgrepl_lock_memory_bytes = 256 * 1024 * 1024;
 int			mgrepl_stall_timeout_ms = 10000;
 int			mgrepl_verify_interval_s = 3600;
 int			mgrepl_verify_rate = 1;
-int			mgrepl_mode = MG_MODE_OPTIMISTIC;
 bool		mgrepl_cluster_locks = false;
 bool		mgrepl_local_functions = false;
 char	   *mgrepl_ordered_sequences = "";
@@ -116,19 +113,6 @@ char	   *mgrepl_http_address = NULL;
 static const struct config_enum_entry osu_method_options[] = {
 	{"TOI", MG_OSU_TOI, false},
 	{"RSU", MG_OSU_RSU, false},
-	{NULL, 0, false}
-};
-
-static const struct config_enum_entry mode_options[] = {
-	{"optimistic", MG_MODE_OPTIMISTIC, false},
-	{"transparent", MG_MODE_TRANSPARENT, false},
-	{NULL, 0, false}
-};
-
-static const struct config_enum_entry quorum_options[] = {
-	{"current", MG_QUORUM_CURRENT, false},
-	{"voters", MG_QUORUM_VOTERS, false},
-	{"members", MG_QUORUM_MEMBERS, false},
 	{NULL, 0, false}
 };
 
@@ -400,27 +384,6 @@ check_key_file(char **newval, void **extra, GucSource source)
 	return !is_keyword(*newval, "none") || replace_value(newval, "none");
 }
 
-/* Names are taken as they are typed, as in mgrepl.database. */
-static bool
-check_databases(char **newval, void **extra, GucSource source)
-{
-	List	   *names;
-	ListCell   *cell;
-
-	if (!SplitGUCList(pstrdup(*newval), ',', &names))
-	{
-		GUC_check_errdetail("Give * or database names separated by commas. Put a name in double quotes if it contains a space or a comma.");
-		return false;
-	}
-	foreach(cell, names)
-		if (strlen(lfirst(cell)) >= NAMEDATALEN)
-		{
-			GUC_check_errdetail("A database name must have 1 to %d bytes.", NAMEDATALEN - 1);
-			return false;
-		}
-	return true;
-}
-
 bool
 mgrepl_guc_lists_database(const char *name)
 {
@@ -556,11 +519,6 @@ define_identity(void)
 							   "Other databases are replicated as mgrepl.databases says.",
 							   &mgrepl_database, "postgres",
 							   PGC_POSTMASTER, 0, check_database, NULL, NULL);
-	DefineCustomStringVariable("mgrepl.databases",
-							   "The further databases that are replicated: * or a list of names.",
-							   "It applies when the cluster is created, and to each CREATE DATABASE.",
-							   &mgrepl_databases, "",
-							   PGC_SIGHUP, 0, check_databases, NULL, NULL);
 }
 
 /* Shows the options in force, which include the cluster's defaults. */
@@ -745,11 +703,6 @@ define_cluster(void)
 							"On timeout, the transaction continues with a warning, and its COMMIT can fail.",
 							&mgrepl_deferrable_timeout_ms, 60000, 0, INT_MAX,
 							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
-	DefineCustomEnumVariable("mgrepl.mode",
-							 "How this session coordinates with sessions on other nodes.",
-							 "optimistic: conflicts between nodes end with SQLSTATE 40001, and reads can be stale; transparent: writers wait for each other, reads are current, and locks apply on all nodes.",
-							 &mgrepl_mode, MG_MODE_OPTIMISTIC, mode_options,
-							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomBoolVariable("mgrepl.cluster_locks",
 							 "Acquires explicit locks cluster-wide.",
 							 "If on, SELECT ... FOR UPDATE and related clauses, LOCK TABLE and transaction-level advisory locks take effect on all nodes immediately, at the cost of one round trip each. If off, locks are replicated only when a writing transaction commits.",
@@ -865,11 +818,6 @@ define_membership(void)
 							NULL,
 							&mgrepl_weight, 1, 0, MG_WEIGHT_MAX,
 							PGC_POSTMASTER, 0, NULL, NULL, NULL);
-	DefineCustomEnumVariable("mgrepl.quorum",
-							 "Which nodes count in the quorum.",
-							 "voters: a node that stops or is evicted keeps its votes until it is expelled; members: it loses them; current: the cluster keeps its rule.",
-							 &mgrepl_quorum, MG_QUORUM_CURRENT, quorum_options,
-							 PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomBoolVariable("mgrepl.leader_follows_writer",
 							 "Moves the leadership to a node that sends nearly all writes.",
 							 "It must be on for both the leader and that node.",

@@ -8,7 +8,7 @@ use Test::More;
 
 my $c = MgCluster->new(
 	nodes => 3,
-	quorum => '',
+	quorum => 'current',
 	keys => 0,
 	setup => 'CREATE TABLE t (id int PRIMARY KEY)');
 my $voters = q{SELECT string_agg(name || ':' || present, ' ' ORDER BY name) FROM mgrepl.voters};
@@ -29,7 +29,7 @@ sub set_rule
 	return;
 }
 
-is($c->sql(1, $rule), 'members', 'without the setting the quorum shrinks');
+is($c->sql(1, $rule), 'members', 'a cluster that is created with the value "current" has a shrinking quorum');
 like(doctor(), qr/lose\ their\ votes.*mgrepl[.]quorum\ voters/sx, 'doctor says how to change that');
 
 set_rule('voters');

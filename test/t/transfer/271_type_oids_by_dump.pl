@@ -28,14 +28,7 @@ MgTypes::same($shop, 'a further database');
 unlike(slurp_file($c->node($new)->logfile), qr/mgrepl-sst-dump: tables or types with other OIDs than on the donor: \d/,
 	'no difference is reported');
 
-# A dump does not tell whether a member of release 1.6 remains, so the joiner must find out.
-$c->sql(1, 'CREATE TABLE traffic (id serial PRIMARY KEY)');
-ok( MgCluster::wait_for(
-		'the joiner to drop the keys of release 1.6',
-		sub {
-			$c->sql(1, 'INSERT INTO traffic DEFAULT VALUES');
-			return slurp_file($c->node($new)->logfile) =~ /all members are upgraded/;
-		}),
-	'the joiner keeps the keys of release 1.6 until it has heard all members');
+# A dump does not tell whether the cluster's upgrade is complete, so the joiner must find out.
+$c->log_like($new, qr/all members are upgraded/, 'the joiner learns that no upgrade is under way');
 
 done_testing();

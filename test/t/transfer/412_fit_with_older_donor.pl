@@ -1,4 +1,4 @@
-# A joiner checks the needs of a donor that still runs release 1.6, and rebuilds its indexes.
+# A joiner checks the needs of a donor that still runs release 1.7, and rebuilds its indexes.
 
 use strict;
 use warnings;
@@ -17,7 +17,7 @@ my $dir = Cwd::abs_path(PostgreSQL::Test::Utils::tempdir());
 my ($lib, $configure) = map { (run_command([ 'pg_config', "--$_" ]))[0] } qw(pkglibdir configure);
 plan skip_all => 'needs ICU' if $configure !~ /--with-icu/;
 
-my $c = MgRelease->new('1.6')->cluster(nodes => 1, conf => $MgCluster::transfer_conf);
+my $c = MgRelease->new('1.7')->cluster(nodes => 1, conf => $MgCluster::transfer_conf);
 $c->sql(1, 'CREATE DATABASE shop');
 my $shop = $c->in('shop');
 copy("$lib/autoinc.so", "$dir/private.so") or die "copy: $!";
@@ -29,7 +29,7 @@ $shop->sql(1, q{SET mgrepl.replicate = off;
 unlink "$dir/private.so" or die "unlink: $!";
 
 my $new = $c->add_lone(conf => "dynamic_library_path = '\$libdir'\n");
-is($c->status(1, 'version'), '1.6', 'the donor runs the old release');
+is($c->status(1, 'version'), '1.7', 'the donor runs the old release');
 $c->main->refuses($new, "SELECT mgrepl.join('gcomm://" . $c->address(1) . "')",
 	'55000', qr/database "shop" uses library ".*private"/, 'a missing library is found');
 

@@ -1,4 +1,4 @@
-# Frames between network segments are compressed, also for members of release 1.6.  Old and new
+# Frames between network segments are compressed, also for members of release 1.7.  Old and new
 # members fetch large writesets from each other.
 
 use strict;
@@ -10,7 +10,7 @@ use MgRelease;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
-my $old = MgRelease->new('1.6');
+my $old = MgRelease->new('1.7');
 my $c = $old->cluster(
 	nodes => 3,
 	calm => 1,

@@ -1,4 +1,4 @@
-# Cluster settings beside a member of release 1.6, which is also a donor.
+# Cluster settings beside a member of release 1.7, which is also a donor.
 
 use strict;
 use warnings;
@@ -8,7 +8,7 @@ use MgCluster;
 use MgRelease;
 use Test::More;
 
-my $c = MgRelease->new('1.6')->cluster(nodes => 1, calm => 1, mode => '', databases => '',
+my $c = MgRelease->new('1.7')->cluster(nodes => 1, calm => 1, built_in => 1,
 	conf      => $MgCluster::transfer_conf,
 	node_conf => { 1 => "mgrepl.mode = transparent\nmgrepl.databases = '*'\n" });
 my $new = $c->add_lone(conf => "dynamic_library_path = '\$libdir'\n");

@@ -26,7 +26,6 @@
 #include "pg/ddl/plan/statement_type.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
-#include "pg/node/upgrade.h"
 #include "pg/submit/reservation.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/key_hash.h"
@@ -43,9 +42,6 @@ add_reached_keys(DdlPlan *plan, Node *parsetree)
 	plan->reached = mgrepl_ddl_reached(parsetree, &plan->held);
 	plan->renamed = mgrepl_row_names_changed_by(parsetree, plan->held);
 
-	/* In release 1.6, appliers lock these tables, and their keys order a row after its label. */
-	if (mgrepl_ddl_adds_label(parsetree) && !mgrepl_upgrade_is_complete())
-		plan->reached = plan->held = mgrepl_ddl_tables_with_enum(parsetree);
 	foreach(lc, mgrepl_ddl_tops_first(plan->reached))
 	{
 		if (plan->n_keys > DDL_KEYS_MAX)

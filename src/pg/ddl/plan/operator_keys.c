@@ -14,7 +14,6 @@
 
 #include "pg/ddl/plan/operator_keys.h"
 #include "pg/ddl/plan/plan_int.h"
-#include "pg/node/upgrade.h"
 #include "pg/writeset/key_hash.h"
 
 bool
@@ -38,14 +37,10 @@ operators_hash(void)
 	return mgrepl_hash_text("operators", mgrepl_key_hash_definitions());
 }
 
-/* Release 1.6 does not share the key. */
-bool
+void
 mgrepl_ddl_take_operators(DdlPlan *plan)
 {
-	if (!mgrepl_upgrade_is_complete())
-		return false;
 	mgrepl_ddl_add_key(plan, operators_hash(), MG_KEY_UPDATE);
-	return true;
 }
 
 /* A body in a string does not count, because appliers run without check_function_bodies. */

@@ -17,8 +17,8 @@
 extern bool mgrepl_ddl_is_operator_kind(ObjectType type);
 extern bool mgrepl_ddl_is_operator_catalog(Oid catalog);
 
-/* Excludes all DDL except plain declarations.  Returns false if the statement must stay wide. */
-extern bool mgrepl_ddl_take_operators(DdlPlan *plan);
+/* Excludes all DDL except plain declarations. */
+extern void mgrepl_ddl_take_operators(DdlPlan *plan);
 
 /* Shares the key, unless the statement is a plain declaration. */
 extern void mgrepl_ddl_share_operators(DdlPlan *plan, const Node *parsetree);

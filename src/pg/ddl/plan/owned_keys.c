@@ -38,7 +38,6 @@
 #include "pg/ddl/plan/plan_int.h"
 #include "pg/ddl/plan/role_keys.h"
 #include "pg/ddl/plan/schema_keys.h"
-#include "pg/node/upgrade.h"
 #include "pg/nontable/large_object.h"
 #include "pg/writeset/key_hash.h"
 
@@ -300,10 +299,6 @@ mgrepl_ddl_take_owned_here(DdlPlan *plan, Node *parsetree)
 			mgrepl_ddl_add_key(plan, mgrepl_key_hash_large_objects_of(role), MG_KEY_UPDATE);
 	}
 	mgrepl_ddl_add_key(plan, any_dependents(), MG_KEY_UPDATE);
-
-	/* In release 1.6, scripts and the creators of large objects share only this key. */
-	if (!mgrepl_upgrade_is_complete())
-		mgrepl_ddl_add_key(plan, mgrepl_key_hash_roles(), MG_KEY_UPDATE);
 	return take_dependents(plan, parsetree, MyDatabaseId, take_local_dependent);
 }
 

@@ -41,7 +41,6 @@
 #include "pg/ddl/plan/role_keys.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
-#include "pg/node/upgrade.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/key_hash.h"
 
@@ -166,10 +165,6 @@ share_name(DdlPlan *plan, const char *word)
 	if (!count_role(word))
 		return false;
 	mgrepl_ddl_add_key(plan, name_key_of(word), MG_KEY_KEY_SHARE);
-
-	/* Release 1.6 drops and renames a role without the key of its name. */
-	if (!mgrepl_upgrade_is_complete())
-		mgrepl_ddl_add_key(plan, privileges_of(word, ALL_DATABASES), MG_KEY_KEY_SHARE);
 	return true;
 }
 
@@ -300,8 +295,7 @@ take_privileges_in(DdlPlan *plan, const char *role, uint32 database)
 		if (database != ALL_DATABASES)
 			mgrepl_ddl_add_key(plan, members_of(name), MG_KEY_KEY_SHARE);
 
-		/* Release 1.6 does not share admin_options_of(), so the keys of all members replace it. */
-		roles = with_members(roles, list_nth_oid(roles, i), mgrepl_upgrade_is_complete());
+		roles = with_members(roles, list_nth_oid(roles, i), true);
 	}
 	mgrepl_ddl_add_key(plan, any_privileges(), MG_KEY_KEY_SHARE);
 	return true;

@@ -65,7 +65,8 @@ take_operator_object(DdlPlan *plan, DropStmt *lookup, DdlChange change)
 			mgrepl_ddl_take_written_name(plan, get_namespace_name(mgrepl_ddl_schema_of(object)),
 										 get_opname(object->objectId));
 		}
-	return mgrepl_ddl_take_operators(plan);
+	mgrepl_ddl_take_operators(plan);
+	return true;
 }
 
 /* "name" is in the form that the grammar has for this type of object. */
@@ -183,7 +184,10 @@ take_defined(DdlPlan *plan, const DefineStmt *stmt)
 	if (!links_operators(stmt) &&
 		mgrepl_ddl_take_lookups(plan, QualifiedNameGetCreationNamespace(stmt->defnames, &name)))
 		return true;
-	return stmt->kind == OBJECT_OPERATOR && mgrepl_ddl_take_operators(plan);
+	if (stmt->kind != OBJECT_OPERATOR)
+		return false;
+	mgrepl_ddl_take_operators(plan);
+	return true;
 }
 
 static bool
@@ -292,7 +296,8 @@ mgrepl_ddl_take_schema_objects(DdlPlan *plan, Node *stmt)
 		case T_CreateOpFamilyStmt:
 		case T_AlterOpFamilyStmt:
 		case T_AlterOperatorStmt:
-			return mgrepl_ddl_take_operators(plan);
+			mgrepl_ddl_take_operators(plan);
+			return true;
 		case T_AlterTableStmt:
 			return take_altered_composite(plan, (AlterTableStmt *) stmt);
 		case T_AlterObjectSchemaStmt:

@@ -41,7 +41,6 @@
 #include "pg/ddl/plan/operator_keys.h"
 #include "pg/ddl/plan/plan_int.h"
 #include "pg/ddl/plan/user_keys.h"
-#include "pg/node/upgrade.h"
 #include "pg/util/extension.h"
 #include "pg/writeset/key_hash.h"
 
@@ -148,14 +147,12 @@ search_for(Users *all, Sought kind, Oid schema, const char *name)
 	all->searches = lappend(all->searches, search);
 }
 
-/* Release 1.6 does not share all the schemas that it can search (see name_keys.c). */
 static bool
 take_lookups(Users *all, Oid schema)
 {
 	const char *name = get_namespace_name(schema);
 
-	if (name == NULL || strcmp(name, "public") == 0 || IsReservedName(name) ||
-		!mgrepl_upgrade_is_complete())
+	if (name == NULL || strcmp(name, "public") == 0 || IsReservedName(name))
 		return false;
 	mgrepl_ddl_take_contents(all->plan, name);
 	search_for(all, SOUGHT_PATH, schema, NULL);
@@ -247,8 +244,10 @@ is_subordinate(const ObjectAddress *user, Oid schema)
 static bool
 take_operator_user(Users *all, const ObjectAddress *user)
 {
-	return all->change <= CHANGE_MEANING && mgrepl_ddl_is_operator_catalog(user->classId) &&
-		mgrepl_ddl_take_operators(all->plan);
+	if (all->change > CHANGE_MEANING || !mgrepl_ddl_is_operator_catalog(user->classId))
+		return false;
+	mgrepl_ddl_take_operators(all->plan);
+	return true;
 }
 
 static void

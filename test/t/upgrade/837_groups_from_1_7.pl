@@ -1,4 +1,4 @@
-# A sharded installation of release 1.6 is upgraded node by node, under a load of transfers.  Group
+# A sharded installation of release 1.7 is upgraded node by node, under a load of transfers.  Group
 # "a" is first and group "b" last, so old query nodes use a new group, and new ones an old group.
 # Each cluster updates its extension after its last node.  ORDER="q a b" gives another order.
 
@@ -16,7 +16,7 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $members = 3;
-my $old = MgRelease->new('1.6');
+my $old = MgRelease->new('1.7');
 my $rig = $old->run(sub {
 	MgGroups->new(calm => 1, query_nodes => $members, nodes => $members,
 		query => { $old->options }, group => { $old->options });
@@ -24,7 +24,7 @@ my $rig = $old->run(sub {
 my $q = $rig->query;
 my %clusters = (q => $q, map { $_ => $rig->group($_) } $rig->names);
 
-is($clusters{$_}->status(1, 'version'), '1.6', "cluster $_ runs release 1.6") for sort keys %clusters;
+is($clusters{$_}->status(1, 'version'), '1.7', "cluster $_ runs release 1.7") for sort keys %clusters;
 MgLedger::create($q);
 srand MgSeed::init();
 my $ledger = MgLedger->start($q);
@@ -65,7 +65,7 @@ for my $name (split ' ', $ENV{ORDER} // 'a q b')
 	administer(3, "cluster $name is upgraded");
 }
 
-# ---- the features of the new release ----
+# ---- after the upgrade ----
 
 ok(eval { $q->wait_sql($_, 'SELECT count(*) FROM mgrepl.stat_group_members WHERE usable', 2 * $members, 20) },
 	"query node $_ knows all members") or diag($@) for $q->all;

@@ -1,6 +1,6 @@
-# A cluster of release 1.6 in the README's configuration is upgraded node by node, under load.
-# Node 1 is the last, and has never updated its extension from 1.5.  Node 2 crashes instead of
-# stopping.  Both releases wait for each other's locks, and read each other's entries of format 4.
+# A cluster of release 1.7 in transparent mode is upgraded node by node, under load.
+# Node 1 is the last.  Node 2 crashes instead of stopping.
+# Both releases wait for each other's locks, and read each other's entries of format 4.
 
 use strict;
 use warnings;
@@ -13,10 +13,8 @@ use MgRoaming;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $release = MgRelease->new('1.6');
+my $release = MgRelease->new('1.7');
 my $c = $release->cluster(mode => 'transparent', setup => $MgRoaming::tables . q{
-DROP EXTENSION mgrepl;
-CREATE EXTENSION mgrepl VERSION '1.5';
 CREATE TABLE filler AS SELECT 1 AS id, '' AS pad;
 ALTER TABLE filler ADD PRIMARY KEY (id), ALTER pad SET STORAGE EXTERNAL;
 CREATE TABLE indexed AS SELECT 1 AS id;
@@ -32,7 +30,7 @@ CREATE DATABASE shop;
 CREATE EXTENSION mgrepl;
 CREATE TABLE job (id serial PRIMARY KEY, item int UNIQUE)});
 my $shop = $c->in('shop');
-is($c->status(1, 'version'), '1.6', 'the cluster runs release 1.6');
+is($c->status(1, 'version'), '1.7', 'the cluster runs release 1.7');
 
 my $enqueue = 'INSERT INTO job (item) VALUES (1) ON CONFLICT (item) DO NOTHING RETURNING item';
 $shop->sql(1, $enqueue);
@@ -63,20 +61,6 @@ sub check_waits
 		must($producer, 'RESET mgrepl.mode');
 	}
 	$_->quit for @sessions;
-	return;
-}
-
-# With its old extension, node 1 takes no keys for single roles and schemas, but it shares them.
-sub check_old_migration
-{
-	my $old = $shop->session(1);
-
-	must($old, 'CREATE ROLE mover SUPERUSER');
-	must($old, 'BEGIN; SET ROLE mover; CREATE TABLE moved ()');
-	is($shop->try(2, "SET lock_timeout = 200; $_")->{sqlstate}, '55P03', "$_ waits for release 1.6")
-		for 'ALTER ROLE mover NOSUPERUSER', 'CREATE SCHEMA mover';
-	must($old, 'COMMIT');
-	$old->quit;
 	return;
 }
 
@@ -120,20 +104,7 @@ sub check_long_work
 	return;
 }
 
-sub mgreplctl
-{
-	my (@arguments) = @_;
-	return MgCluster::tool('', @arguments, 'n1', '-d', $c->node(1)->connstr('postgres'));
-}
-
-like(mgreplctl(@$_)->{err}, qr/node "n1" is older than 1\.6.*UPDATE TO '1\.6'/s,
-	"@$_ asks for the update of the extension") for ['drain'], ['restart'], [qw(restart --check)];
-is(mgreplctl(@$_)->{exit}, 0, "@$_ works without it")
-  for [qw(drain --force --timeout=0)], ['undrain'];
-
-$c->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for 2, 3;
-$c->wait_log($_, qr/all members are upgraded/) for 2, 3;
-check_long_work('release 1.6', 1);
+check_long_work('release 1.7', 1);
 
 $c->node(2)->stop('immediate');
 my $clients = MgRoaming->start($c, clients => 2);
@@ -144,12 +115,12 @@ for my $i (2, 3, 1)
 	{
 		# The crash of a second node would give the clients errors.
 		$clients->stop($c->all);
-		check_long_work('beside release 1.6', 2);
-		is(renewed_entries(1), 2, 'release 1.6 has both entries');
+		check_long_work('beside release 1.7', 2);
+		is(renewed_entries(1), 2, 'release 1.7 has both entries');
 		$c->kill_node(3);
 		$release->start($c, 3);
 		MgRelease::wait_for_all($c);
-		is($c->status(3, 'version'), '1.6', 'a node goes back after a crash');
+		is($c->status(3, 'version'), '1.7', 'a node goes back after a crash');
 		$c->kill_node(3);
 		MgRelease::upgrade($c, 3);
 		MgRelease::wait_for_all($c);
@@ -163,7 +134,6 @@ for my $i (2, 3, 1)
 	$shop->sql($_, qq{ALTER TABLE note ADD c${i}_$_ int DEFAULT f(1);
 		CREATE INDEX ON note (f(column1)); CREATE INDEX ON note (column2)}) for $c->all;
 	check_waits("node $i is upgraded");
-	check_old_migration() if $i == 2;
 	$clients->goes_on("node $i is upgraded");
 }
 
