@@ -73,7 +73,8 @@ CALL_CFLAGS = -fno-semantic-interposition -fno-plt
 
 PG_CPPFLAGS = $(DEPFLAGS) $(VERSION_FLAGS) -Isrc -I. -I$(PG_INCLUDE) -include src/pg/util/late_symbols.h
 PG_CFLAGS = -std=gnu11 $(CALL_CFLAGS) -Wall -Wextra -Wshadow=compatible-local $(WERROR_FLAG) -Wno-unused-parameter -Wno-sign-compare -Wno-missing-field-initializers -Wno-declaration-after-statement -Wno-cast-function-type
-SHLIB_LINK = -Wl,-Bsymbolic-functions $(BUILD_ID) $(SST_LIB) $(HOST_LIB) $(CORE_LIB) -lzmq -lsodium -lzstd -lpq -lpthread -lrt $(HTTP_LIBS)
+SHLIB_LINK = -Wl,-Bsymbolic-functions $(BUILD_ID) $(SST_LIB) $(HOST_LIB) $(CORE_LIB) -lzmq -lsodium -lzstd -lpq -lpthread -lrt $(HTTP_LIBS) \
+	$(filter -lcrypto,$(LIBS))
 
 # Programs: the arbitrator needs no PostgreSQL, the command-line tool its client libraries.
 ARBITRATOR = build/mgrepl-arbitrator

@@ -16,28 +16,7 @@
 #include <unistd.h>
 
 #include "cli/server.h"
-
-/* Of the donor alone. */
-static const char *const personal[] = {
-	"mgrepl.node_name", "mgrepl.node_address", "mgrepl.listen_address", "mgrepl.sql_address", "mgrepl.cluster_address",
-	"mgrepl.sst_donor", "data_directory", "hba_file", "ident_file", "external_pid_file", "primary_conninfo",
-	"primary_slot_name", "promote_trigger_file", "restore_command", "archive_cleanup_command", "recovery_end_command",
-	"recovery_target", "recovery_target_action", "recovery_target_inclusive", "recovery_target_lsn", "recovery_target_name",
-	"recovery_target_time", "recovery_target_timeline", "recovery_target_xid", "synchronous_standby_names",
-	"synchronized_standby_slots", "mgrepl.weight",
-
-	/* set during maintenance */
-	"default_transaction_read_only", "mgrepl.dirty_reads", "mgrepl.drain", "mgrepl.osu_method", "mgrepl.replicate"
-};
-
-bool
-conf_is_personal(const char *name)
-{
-	for (size_t i = 0; i < sizeof(personal) / sizeof(personal[0]); i++)
-		if (strcasecmp(name, personal[i]) == 0)
-			return true;
-	return false;
-}
+#include "sst/setting_table.h"
 
 static char *
 copy_text(const char *text)
@@ -82,6 +61,45 @@ conf_set(conf *c, const char *name, const char *value)
 	return true;
 }
 
+/* Reads the escape after a backslash as PostgreSQL does, and advances to its last character. */
+static char
+read_escape(const char **at)
+{
+	static const char letters[] = "bfnrt";
+	const char *letter = strchr(letters, **at);
+	int			digits = 0;
+	int			code = 0;
+
+	for (; digits < 3 && (*at)[digits] >= '0' && (*at)[digits] <= '7'; digits++)
+		code = 8 * code + (*at)[digits] - '0';
+	if (digits == 0)
+		return (char) (letter != NULL ? "\b\f\n\r\t"[letter - letters] : **at);
+	*at += digits - 1;
+	return (char) code;
+}
+
+bool
+conf_unquote(char *value)
+{
+	const char *at = value + strspn(value, " \t");
+	char	   *to = value;
+
+	if (*at != '\'')
+		return true;
+	for (at++; at[0] != '\'' || at[1] == '\''; at++)
+	{
+		bool		is_escape = at[0] == '\\';
+
+		at += is_escape || at[0] == '\'';
+		if (*at == '\0')
+			return false;
+		*to++ = (char) (is_escape ? read_escape(&at) : *at);
+	}
+	at += 1 + strspn(at + 1, " \t\r");
+	*to = '\0';
+	return *at == '\0' || *at == '#';
+}
+
 bool
 conf_set_pair(conf *c, const char *pair)
 {
@@ -93,7 +111,7 @@ conf_set_pair(conf *c, const char *pair)
 		return false;
 	name = copy_text(pair);
 	name[equals - pair] = '\0';
-	good = conf_set(c, name, equals + 1);
+	good = conf_unquote(name + (equals - pair) + 1) && conf_set(c, name, name + (equals - pair) + 1);
 	free(name);
 	return good;
 }
@@ -120,28 +138,6 @@ conf_free(conf *c)
 
 /* ---- reading ---- */
 
-/* Removes the quotes and escapes of the value at `text`, and what follows it on the line. */
-static char *
-cut_value(char *text)
-{
-	char	   *to = text;
-
-	if (text[0] != '\'')
-	{
-		text[strcspn(text, " \t\r#")] = '\0';
-		return text;
-	}
-	for (const char *at = text + 1; *at != '\0' && (at[0] != '\'' || at[1] == '\''); at++)
-	{
-		bool		is_escape = at[0] == '\\' && at[1] != '\0';
-
-		at += is_escape || at[0] == '\'';
-		*to++ = (char) (is_escape && *at == 'n' ? '\n' : is_escape && *at == 't' ? '\t' : *at);
-	}
-	*to = '\0';
-	return text;
-}
-
 bool
 conf_read(const char *path, conf *to)
 {
@@ -160,7 +156,11 @@ conf_read(const char *path, conf *to)
 		*end = '\0';
 		if (value == end || !is_setting_name(name) || strncasecmp(name, "include", strlen("include")) == 0)
 			continue;
-		good = conf_set(to, name, cut_value(value));
+		if (value[0] != '\'')
+			value[strcspn(value, " \t\r#")] = '\0';
+		else if (!conf_unquote(value))
+			continue;			/* the server reports the syntax error if it reads this file */
+		good = conf_set(to, name, value);
 		if (!good)
 			cli_error("file \"%s\" has too many settings", path);
 	}
@@ -200,7 +200,7 @@ is_dropped(const char *line, const conf *settings, bool is_copy)
 	for (int i = 0; i < settings->n; i++)
 		if (strcasecmp(name, settings->list[i].name) == 0)
 			return true;
-	return is_copy && conf_is_personal(name);
+	return is_copy && mg_setting_row_of(name)->scope == MG_SCOPE_NODE;
 }
 
 static bool

@@ -29,7 +29,13 @@ typedef struct conf
  */
 extern bool conf_set(conf *c, const char *name, const char *value);
 
-/* "name=value"; false: it is none. */
+/*
+ * If a value begins with a single quote, removes the quotes, escapes and comment as PostgreSQL does
+ * in postgresql.conf.  Returns false, and leaves the value undefined, unless it is one such string.
+ */
+extern bool conf_unquote(char *value);
+
+/* "name=value", with the quotes of conf_unquote(); false: it is none. */
 extern bool conf_set_pair(conf *c, const char *pair);
 extern const char *conf_get(const conf *c, const char *name);	/* NULL: not set */
 extern void conf_free(conf *c);
@@ -39,9 +45,6 @@ extern void conf_free(conf *c);
  * False: the error has been reported.
  */
 extern bool conf_read(const char *path, conf *to);
-
-/* Is it the identity or a temporary state of one node, which a copy must not have? */
-extern bool conf_is_personal(const char *name);
 
 /*
  * Puts the settings at the top of a file, which need not exist, and turns its own lines for them into

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "sst/data_files.h"
+#include "sst/setting_table.h"
 #include "sst/settings.h"
 
 /* The settings of a donor or of a backup */
@@ -79,7 +80,7 @@ matches(const char *const *patterns, const char *name)
 static bool
 is_inherited(const char *name)
 {
-	return !matches(local_patterns, name) && !conf_is_personal(name);
+	return !matches(local_patterns, name) && !(mg_setting_row_of(name)->scope == MG_SCOPE_NODE);
 }
 
 static bool
@@ -97,7 +98,7 @@ is_taken(const origin *from, const char *name)
 	return is_inherited(name) || (from->is_same_node &&
 								  (fnmatch("archive_*", name, FNM_CASEFOLD) == 0 ||
 								   fnmatch("basic_archive.*", name, FNM_CASEFOLD) == 0) &&
-								  !conf_is_personal(name));
+								  !(mg_setting_row_of(name)->scope == MG_SCOPE_NODE));
 }
 
 /*

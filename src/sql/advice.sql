@@ -13,8 +13,8 @@ COMMENT ON FUNCTION mgrepl.database_facts() IS
 'internal: the properties of the current database that this node reports to the other members';
 
 -- What the notifier of each node tells of it (pg/facts.c).  Kind "own" is for mgrepl.advice,
--- everything else is meant to be the same on all nodes.  Settings that are a node's own by
--- nature are left out, and so is whatever may hold a password; those at their default, too.
+-- everything else is meant to be the same on all nodes.  mgrepl.setting_scope() selects the
+-- settings, and those at their default are left out.
 CREATE FUNCTION mgrepl.facts() RETURNS TABLE (kind text, name text, value text)
 LANGUAGE sql VOLATILE PARALLEL UNSAFE
 SET search_path = pg_catalog, pg_temp
@@ -173,7 +173,7 @@ CREATE VIEW mgrepl.settings AS
         SELECT h.name, false FROM mgrepl.member_health h
         WHERE h.role = 'data' AND h.name NOT IN (SELECT f.node FROM fact f)
     )
-    SELECT e[1] AS name, e[3] AS value, n.node,
+    SELECT e[1] AS name, CASE WHEN e[3] IS NOT NULL THEN coalesce(mgrepl.unsealed_setting(e[3]), '(secret)') END AS value, n.node,
         coalesce(pg_catalog.split_part(f.value, '|', 1), CASE WHEN n.follows THEN 'pending' ELSE 'deferred' END) AS state,
         CASE WHEN n.follows THEN (pg_catalog.regexp_match(f.value, '[|](.*)'))[1]
             ELSE 'the node is absent or did not respond' END AS detail
@@ -185,7 +185,7 @@ CREATE VIEW mgrepl.settings AS
 COMMENT ON VIEW mgrepl.settings IS
 'the settings made with mgrepl.set(), and their state on each data node';
 COMMENT ON COLUMN mgrepl.settings.name IS 'name of the setting, in lower case';
-COMMENT ON COLUMN mgrepl.settings.value IS 'the cluster''s value; null for a reset that is not in effect yet';
+COMMENT ON COLUMN mgrepl.settings.value IS 'the cluster''s value; null for a reset that is not in effect yet; only superusers see a secret one';
 COMMENT ON COLUMN mgrepl.settings.node IS 'name of the node';
 COMMENT ON COLUMN mgrepl.settings.state IS 'applied, pending, pending restart, deferred, overridden or rejected';
 COMMENT ON COLUMN mgrepl.settings.detail IS 'the reason, or the node''s own value and its source';
@@ -415,6 +415,13 @@ CREATE VIEW mgrepl.advice AS
         'Set up archiving on a second node, into an archive of its own, and take a base backup there.'
     FROM mgrepl.backup_chains c
     HAVING count(*) > 1 AND count(c.state) = count(*) AND count(*) FILTER (WHERE c.state <> 'off') = 1
+    UNION ALL
+    -- Clients cannot verify the certificates that mgrepl or Debian have generated, so those alone are no finding.
+    SELECT string_agg(o.node, ', ' ORDER BY o.node),
+        'certificates have different issuers: ' || string_agg((o.f ->> 'certificate') || ' on ' || o.node, '; ' ORDER BY o.node),
+        'a client that verifies one of them cannot fail over to the other nodes',
+        'Give each node a certificate from one authority, with the host names that clients use, and reload.'
+    FROM own o WHERE o.f ? 'certificate' HAVING bool_or(o.f ? 'certificate is chosen') AND count(DISTINCT o.f ->> 'certificate') > 1
     UNION ALL
     SELECT string_agg(m.name, ', ' ORDER BY m.name), 'two nodes and no arbitrator',
         'if one node is lost, the other cannot distinguish a crash from a network partition, and stops; after a clean stop, the other acknowledges commits alone',

@@ -35,6 +35,12 @@ AS 'MODULE_PATHNAME', 'mgrepl_setting_scope';
 COMMENT ON FUNCTION mgrepl.setting_scope(text) IS
 'whether a setting belongs to the cluster, a node or a machine, is secret, and is compared by mgrepl.drift';
 
+CREATE FUNCTION mgrepl.unsealed_setting(value text) RETURNS text
+LANGUAGE C STRICT STABLE PARALLEL SAFE
+AS 'MODULE_PATHNAME', 'mgrepl_unsealed_setting';
+COMMENT ON FUNCTION mgrepl.unsealed_setting(text) IS
+'internal: decrypts the stored value of a secret cluster setting; null unless the caller is a superuser';
+
 CREATE FUNCTION mgrepl.check_configuration() RETURNS void
 LANGUAGE C VOLATILE PARALLEL UNSAFE
 AS 'MODULE_PATHNAME', 'mgrepl_check_configuration';

@@ -23,6 +23,7 @@
 #define RESUMED		MG_SETTING_RESUMED
 #define HOSTS		MG_SETTING_HOSTS
 #define MENTIONED	MG_SETTING_MENTIONED
+#define IN_TOKEN	MG_SETTING_IN_TOKEN
 #define ORDINARY	(SETTABLE | COMPARED)
 
 #define ANY_VALUE	"*"
@@ -120,8 +121,8 @@ const mg_setting_row mg_setting_table[] = {
 	{"shared_preload_libraries", CLUSTER, ORDINARY, "mgrepl"},
 
 	/* inherited, but changed on each node */
-	{"mgrepl.cluster_name", CLUSTER, COMPARED, NULL},
-	{"mgrepl.database", CLUSTER, COMPARED, NULL},
+	{"mgrepl.cluster_name", CLUSTER, COMPARED | IN_TOKEN, NULL},
+	{"mgrepl.database", CLUSTER, COMPARED | IN_TOKEN, NULL},
 	{"mgrepl.http_port", CLUSTER, 0, NULL},
 	{"mgrepl.notify_command", CLUSTER, SECRET, NULL},
 	{"mgrepl.sst_conninfo", CLUSTER, SECRET, NULL},

@@ -49,6 +49,9 @@ typedef enum mg_setting_scope
 /* A join reports that it does not take the donor's value. */
 #define MG_SETTING_MENTIONED	0x100
 
+/* The invitation token carries the value, so a joiner does not take it from its donor. */
+#define MG_SETTING_IN_TOKEN		0x200
+
 typedef struct mg_setting_row
 {
 	const char *pattern;		/* a name or a pattern of fnmatch(3); NULL ends the table */

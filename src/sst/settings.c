@@ -13,9 +13,15 @@
 	" ON e[1] = pg_catalog.lower(c.name COLLATE \"C\") ORDER BY 1"
 
 bool
+mg_value_is_sealed(const char *value)
+{
+	return value != NULL && strncmp(value, MG_SEAL_PREFIX, strlen(MG_SEAL_PREFIX)) == 0;
+}
+
+bool
 mg_entry_is_sealed(const char *entry)
 {
-	return entry != NULL && entry[strspn(entry, "0123456789")] == MG_ENTRY_SEAL;
+	return mg_value_is_sealed(mg_entry_value(entry));
 }
 
 const char *

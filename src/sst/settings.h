@@ -4,7 +4,7 @@
  * The cluster's settings are stored as settings of the role MG_ENTRY_ROLE, each under its
  * lower-case name with MG_ENTRY_PREFIX.  They mean nothing to PostgreSQL.  The value is an "entry":
  * a number that identifies the change, then a space and the setting's value.  The entry of a reset
- * has only the number.  In a sealed entry, MG_ENTRY_SEAL and the encrypted value follow the number.
+ * has only the number.  The value of a secret setting is "sealed", or encrypted (pg/config/seal.h).
  * The view mgrepl.settings also reads this format.
  */
 #ifndef MG_SST_SETTINGS_H
@@ -14,15 +14,19 @@
 
 #define MG_ENTRY_ROLE	"mgrepl_admin"
 #define MG_ENTRY_PREFIX	"mgrepl_set."
-#define MG_ENTRY_SEAL	':'
+
+/* A sealed value begins with the prefix, and the role holds its key. */
+#define MG_SEAL_PREFIX	"mgrepl-sealed:"
+#define MG_SEAL_ROLE	"mgrepl_secrets"
 
 /* Ends each line of pg_hba.conf that comes from mgrepl.hba_rules. */
 #define MG_HBA_RULE_MARK " # managed by mgreplctl hba"
 
-/* False for no entry */
+/* Both return false for NULL. */
+extern bool mg_value_is_sealed(const char *value);
 extern bool mg_entry_is_sealed(const char *entry);
 
-/* NULL for a reset, for a sealed entry, and for no entry */
+/* NULL for a reset, and for no entry */
 extern const char *mg_entry_value(const char *entry);
 
 typedef struct mg_donor_setting

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "cli/command.h"
+#include "cli/conf.h"
 #include "cli/waits.h"
 #include "host/os/clock.h"
 
@@ -104,7 +105,7 @@ run_config(cli_target *target, const char *const *args)
 {
 	const char *action = args[0] != NULL ? *args++ : "show";
 	char		list[CLI_TEXT_MAX] = "";
-	const char *name_and_list[] = {args[0], list};
+	const char *name_and_value[] = {args[0], list};
 	int			n = 0;
 	PGconn	   *conn;
 	int			code;
@@ -113,7 +114,7 @@ run_config(cli_target *target, const char *const *args)
 		n++;
 	if (n > 2 && join_list(args + 1, list))
 	{
-		args = name_and_list;
+		args = name_and_value;
 		n = 2;
 	}
 	if (!(strcmp(action, "show") == 0 && n <= 1) && !(strcmp(action, "set") == 0 && n == 2) &&
@@ -121,6 +122,20 @@ run_config(cli_target *target, const char *const *args)
 	{
 		cli_error("config needs \"show [NAME]\", \"set NAME VALUE\" or \"reset NAME\"");
 		return cli_usage();
+	}
+	if (n == 2)
+	{
+		char	   *value = pg_strdup(args[1]);
+
+		if (!conf_unquote(value))
+		{
+			cli_error("the value begins with a quote, but is not one quoted string");
+			cli_hint("Omit the quotes, or put one pair around the whole value and double each "
+					 "quote inside, as in postgresql.conf.");
+			return CLI_USAGE;
+		}
+		name_and_value[1] = value;
+		args = name_and_value;
 	}
 	conn = cli_connect(target);
 	if (conn == NULL)
@@ -138,7 +153,8 @@ const cli_command cli_config_command = {
 	"[CONNECTION] reset NAME",
 	"Changes postgresql.auto.conf on all members, including those that are down or join later. "
 	"Prints where the setting is applied, waits for a restart, is overridden or was rejected. "
-	"Separate the elements of a list with commas.",
+	"Separate the elements of a list with commas. Single quotes around a value are removed as in "
+	"postgresql.conf.",
 	.options = cli_connection_options,
 	.any_arguments = true,.run = run_config
 };

@@ -98,9 +98,27 @@ send_rules(edit *e, const char *sql, PGresult **rows)
 static bool
 read_stored(edit *e)
 {
+	const char *value;
+
 	e->rules.n = 0;
-	return take_result(e, cli_exec(e->conn, stored_sql), &e->stored) &&
-		hba_rules_parse_setting(&e->rules, PQgetvalue(e->stored, 0, 0));
+	if (!take_result(e, cli_exec(e->conn, stored_sql), &e->stored))
+		return false;
+	value = PQgetvalue(e->stored, 0, 0);
+	if (mg_value_is_sealed(value) &&
+		!take_result(e, cli_exec_params(e->conn, "SELECT mgrepl.unsealed_setting($1)", 1, &value),
+					 &e->stored))
+		return false;
+	if (!PQgetisnull(e->stored, 0, 0))
+		return hba_rules_parse_setting(&e->rules, PQgetvalue(e->stored, 0, 0));
+	if (strcmp(PQparameterStatus(e->conn, "is_superuser"), "on") != 0)
+	{
+		cli_error("only a superuser can read the rules");
+		cli_hint("Use --username.");
+		return false;
+	}
+	cli_error("cannot decrypt the rules, because role \"" MG_SEAL_ROLE "\" was changed or dropped");
+	cli_hint("Each node still has them in its pg_hba.conf. Store them again with hba set.");
+	return false;
 }
 
 /* Returns the exit code.  Without a failed statement, a refusal has been reported already. */

@@ -5,6 +5,7 @@
  * databases that accept no connections have capture triggers.
  */
 #include "cli/command.h"
+#include "sst/settings.h"
 
 #define APPLICATION	"mgreplctl uninstall"
 
@@ -155,7 +156,7 @@ uninstall(PGconn *conn)
 	if (!good ||
 		!cli_execute(conn, "SELECT pg_replication_origin_drop(roname) FROM pg_replication_origin"
 					 " WHERE starts_with(roname, 'mgrepl_')") ||
-		!cli_execute(conn, "DROP ROLE IF EXISTS mgrepl_admin") ||
+		!cli_execute(conn, "DROP ROLE IF EXISTS mgrepl_admin, " MG_SEAL_ROLE) ||
 		!cli_execute_rows(conn, cli_query(conn, logins_sql, 0, NULL)) ||
 		!cli_execute_rows(conn, cli_query(conn, preload_sql, 0, NULL)) ||
 		!cli_execute(conn, hba_sql))

@@ -47,6 +47,12 @@ begins_with(const char *path, const char *prefix)
 	return contents != NULL && strncmp(contents, prefix, strlen(prefix)) == 0;
 }
 
+bool
+mgrepl_certificate_is_generated(const char *path)
+{
+	return begins_with(path, FILE_MARK);
+}
+
 static char *
 own_heading(void)
 {

@@ -16,6 +16,9 @@ typedef enum MgCertificateOccasion
 	MG_CERTIFICATE_NEW_NODE
 } MgCertificateOccasion;
 
+/* Returns true if mgrepl has created the certificate in that file. */
+extern bool mgrepl_certificate_is_generated(const char *path);
+
 /* Returns why this server must not or cannot have TLS, or NULL. */
 extern const char *mgrepl_certificate_obstacle(MgCertificateOccasion occasion);
 

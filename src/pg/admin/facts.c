@@ -39,6 +39,7 @@
 #include "utils/tuplestore.h"
 
 #include "core/wire.h"
+#include "pg/access/issuer.h"
 #include "pg/admin/facts.h"
 #include "pg/config/files.h"
 #include "pg/config/follow.h"
@@ -163,6 +164,9 @@ put_own_facts(mg_buf *body)
 
 	if (statvfs(mgrepl_gcache_dir, &fs) == 0)
 		put_fact(body, "own", "room for the log", psprintf(UINT64_FORMAT, (uint64) fs.f_bavail * fs.f_frsize));
+	put_fact(body, "own", "certificate", mgrepl_issuer_describe());
+	if (mgrepl_issuer_is_chosen())
+		put_fact(body, "own", "certificate is chosen", "yes");
 #ifdef __GLIBC__
 	put_fact(body, "version", "glibc, which sorts texts", gnu_get_libc_version());
 #endif

@@ -6,6 +6,7 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/xact.h"
 #include "catalog/objectaccess.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_db_role_setting.h"
@@ -19,23 +20,30 @@
 #include "utils/fmgroids.h"
 #include "utils/formatting.h"
 #include "utils/rel.h"
+#include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
 #include "pg/config/entries.h"
 #include "pg/config/files.h"
 #include "pg/config/hba.h"
+#include "pg/config/seal.h"
 #include "pg/config/validate.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
+#include "pg/node/upgrade.h"
 #include "pg/util/guc.h"
 #include "pg/util/run_as.h"
+#include "pg/util/visit.h"
 #include "pg/writeset/ready.h"
+#include "sst/setting_table.h"
 #include "sst/settings.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_set);
 PG_FUNCTION_INFO_V1(mgrepl_reset);
 
 #define FOUNDING_PREFIX	"mgrepl_founding."
+#define SEAL_RETRY_MS	5000
+#define TRACK_SETTING	"pg_stat_statements.track"
 
 static bool has_changed = false;
 
@@ -60,10 +68,28 @@ parse_entries(ArrayType *array, const char *prefix)
 	return entries;
 }
 
+/* Returns an entry with the same number and another value. */
+static char *
+with_value(const char *entry, const char *value)
+{
+	return psprintf("%.*s %s", (int) strcspn(entry, " "), entry, value);
+}
+
 List *
 mgrepl_config_entries(void)
 {
-	return mgrepl_config_entries_under(MG_ENTRY_PREFIX);
+	List	   *entries = mgrepl_config_entries_under(MG_ENTRY_PREFIX);
+	ListCell   *cell;
+
+	foreach(cell, entries)
+	{
+		ConfigVariable *entry = lfirst(cell);
+		const char *value = mg_entry_value(entry->value);
+
+		if (mg_value_is_sealed(value) && (value = mgrepl_unseal(value)) != NULL)
+			entry->value = with_value(entry->value, value);
+	}
+	return entries;
 }
 
 List *
@@ -140,13 +166,14 @@ require_privilege(const char *name, VariableSetKind kind)
 }
 
 static void
-alter_role(const char *action)
+execute(const char *sql)
 {
 	MG_RUN_AS(superuser() ? InvalidOid : BOOTSTRAP_SUPERUSERID, MG_RUN_DEFINER);
 	{
-		if (SPI_connect() != SPI_OK_CONNECT ||
-			SPI_execute(psprintf("ALTER ROLE " MG_ENTRY_ROLE " %s", action), false,
-						0) != SPI_OK_UTILITY)
+		/* Members of pg_read_all_stats could read the statement that creates the key. */
+		if (mgrepl_config_definition(TRACK_SETTING) != NULL)
+			mgrepl_run_set(TRACK_SETTING, "none");
+		if (SPI_connect() != SPI_OK_CONNECT || SPI_execute(sql, false, 0) != SPI_OK_UTILITY)
 			elog(ERROR, "could not store a cluster setting");
 		SPI_finish();
 	}
@@ -157,22 +184,59 @@ alter_role(const char *action)
 static void
 store_record(const char *key, const char *text)
 {
-	alter_role(psprintf("SET %s TO %s", quote_identifier(key), quote_literal_cstr(text)));
+	execute(psprintf("ALTER ROLE " MG_ENTRY_ROLE " SET %s TO %s", quote_identifier(key),
+					 quote_literal_cstr(text)));
+}
+
+/* This changes nothing, but makes a concurrent change of the entries wait or conflict. */
+static void
+lock_entries(void)
+{
+	execute("ALTER ROLE " MG_ENTRY_ROLE " RESET " MG_ENTRY_PREFIX "no_setting");
+}
+
+static bool
+needs_seal(const char *name, const char *value)
+{
+	return value != NULL && !mg_value_is_sealed(value) &&
+		mg_setting_has(name, MG_SETTING_SECRET) && mgrepl_upgrade_is_complete();
+}
+
+/* The caller has locked the entries, so that only one node creates the key. */
+static const char *
+sealed(const char *value)
+{
+	const char *create_key = mgrepl_seal_key_statement();
+
+	if (create_key != NULL)
+	{
+		execute(create_key);
+		CommandCounterIncrement();
+	}
+	return mgrepl_seal(value);
 }
 
 static void
 store(const char *name, const char *value)
 {
 	char	   *key = psprintf(MG_ENTRY_PREFIX "%s", asc_tolower(name, strlen(name)));
-	char	   *entry = psprintf(INT64_FORMAT "%s%s", GetCurrentTimestamp(),
-								 value != NULL ? " " : "", value != NULL ? value : "");
 
 	if (strlen(key) >= NAMEDATALEN)
 		ereport(ERROR,
 				(errcode(ERRCODE_NAME_TOO_LONG),
 				 errmsg("the name of a cluster setting can have at most %zu bytes",
 						NAMEDATALEN - sizeof(MG_ENTRY_PREFIX))));
-	store_record(key, entry);
+	if (mg_value_is_sealed(value))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("the value of a cluster setting cannot begin with \"%s\"", MG_SEAL_PREFIX)));
+	if (needs_seal(name, value))
+	{
+		lock_entries();
+		value = sealed(value);
+	}
+	store_record(key, psprintf(INT64_FORMAT "%s%s", GetCurrentTimestamp(),
+							   value != NULL ? " " : "", value != NULL ? value : ""));
 }
 
 void
@@ -181,11 +245,12 @@ mgrepl_config_store_founding(const char *value)
 	store_record(FOUNDING_PREFIX MG_FOUNDING_SETTING, value);
 }
 
-/* A cluster of an earlier release has its first value only in files, which the change replaces. */
+/* A cluster of an earlier release has its first value only in the line that is to change. */
 static void
 preserve_founding(void)
 {
-	const char *value = mgrepl_config_value(mgrepl_config_read_all(), MG_FOUNDING_SETTING);
+	const char *value = mgrepl_config_value(mgrepl_config_read(PG_AUTOCONF_FILENAME, ERROR),
+											MG_FOUNDING_SETTING);
 
 	if (value != NULL && mgrepl_config_founding() == NULL &&
 		mgrepl_config_find(mgrepl_config_entries(), MG_FOUNDING_SETTING) == NULL)
@@ -246,4 +311,73 @@ Datum
 mgrepl_reset(PG_FUNCTION_ARGS)
 {
 	PG_RETURN_BOOL(change(argument(fcinfo, 0), NULL));
+}
+
+/* ---- the entries of release 1.7 ---- */
+
+static List *
+entries_to_seal(void)
+{
+	List	   *found = NIL;
+	ListCell   *cell;
+
+	foreach(cell, mgrepl_config_entries_under(MG_ENTRY_PREFIX))
+	{
+		ConfigVariable *entry = lfirst(cell);
+
+		if (needs_seal(entry->name, mg_entry_value(entry->value)))
+			found = lappend(found, entry);
+	}
+	return found;
+}
+
+/* An entry keeps its number, so no node sees a change, and a node's own value stays in force. */
+void
+mgrepl_config_seal_entries(void)
+{
+	ListCell   *cell;
+
+	SetCurrentStatementStartTimestamp();
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	lock_entries();
+	foreach(cell, entries_to_seal())
+	{
+		const ConfigVariable *entry = lfirst(cell);
+
+		store_record(psprintf(MG_ENTRY_PREFIX "%s", entry->name),
+					 with_value(entry->value, sealed(mg_entry_value(entry->value))));
+	}
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+}
+
+static void
+begin_sealing(void *visit)
+{
+	MgVisit    *begun = mgrepl_visit_begin(MyDatabaseId, "mgrepl_config_seal_entries", "", 0);
+
+	mgrepl_visit_keep(begun);
+	*(MgVisit **) visit = begun;
+}
+
+/* The worker logs its own errors.  Its DDL needs an answer from this process, hence no wait. */
+void
+mgrepl_config_watch_secrets(void)
+{
+	static MgVisit *visit = NULL;
+	static TimestampTz retry_at = 0;
+	const ErrorData *error;
+
+	if (visit != NULL && !mgrepl_visit_has_exited(visit))
+		return;
+	if (visit != NULL)
+		(void) mgrepl_visit_end(visit, 0);
+	visit = NULL;
+	if (GetCurrentTimestamp() < retry_at || !mgrepl_node_takes_work() || entries_to_seal() == NIL)
+		return;
+	retry_at = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), SEAL_RETRY_MS);
+	error = mgrepl_try(begin_sealing, (void *) &visit);
+	if (error != NULL)
+		ereport(LOG, (errmsg("mgrepl: could not encrypt secret settings: %s", error->message)));
 }

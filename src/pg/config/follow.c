@@ -108,11 +108,23 @@ attempt(Pass *pass, void (*step) (Pass *, const char *, const char *), const cha
 	return error == NULL;
 }
 
+static const char *
+shown(const char *name, const char *value)
+{
+	return mg_setting_has(name, MG_SETTING_SECRET) ? "(secret)" : value;
+}
+
 static void
 change_setting(Pass *pass, const char *name, const char *value)
 {
 	const ConfigVariable *old = mgrepl_config_find(mgrepl_config_read_all(), name);
 	const char *file_error = mgrepl_config_file_error();
+
+	if (mg_value_is_sealed(value))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the value must be set again, because role \"%s\" was changed or dropped",
+						MG_SEAL_ROLE)));
 
 	/* The reload would apply nothing.  But the removal of an unknown setting can be the remedy. */
 	if (file_error != NULL && mgrepl_config_definition(name) != NULL)
@@ -121,9 +133,11 @@ change_setting(Pass *pass, const char *name, const char *value)
 	mgrepl_config_alter(name, value);
 	pass->needs_reload = true;
 	ereport(LOG,
-			(value != NULL ? errmsg("mgrepl: the cluster sets \"%s\" to \"%s\"", name, value) :
+			(value != NULL ?
+			 errmsg("mgrepl: the cluster sets \"%s\" to \"%s\"", name, shown(name, value)) :
 			 errmsg("mgrepl: the cluster resets \"%s\"", name),
-			 old != NULL ? errdetail("This node had \"%s\" (%s).", old->value, old->filename) : 0));
+			 old != NULL ?
+			 errdetail("This node had \"%s\" (%s).", shown(name, old->value), old->filename) : 0));
 }
 
 static void
@@ -404,6 +418,7 @@ mgrepl_config_watch(void)
 	MemoryContextSwitchTo(pass.context);
 	pass.entries = mgrepl_config_entries();
 	pass.founding = mgrepl_config_founding();
+	mgrepl_config_watch_secrets();
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(pass.context);
@@ -453,7 +468,7 @@ state_of(const char *name, const char *wanted, const List *config)
 	if (error != NULL)
 		return psprintf("rejected|%s", error);
 	if (wanted != NULL && own != NULL && !mgrepl_config_is_equal(name, own->value, wanted))
-		return psprintf("overridden|%s (%s)", own->value, own->filename);
+		return psprintf("overridden|%s (%s)", shown(name, own->value), own->filename);
 
 	/* A reload applies nothing if a file has an error.  A revoked rule would then stay in force. */
 	if (strcmp(name, MGREPL_HBA_SETTING) == 0 &&

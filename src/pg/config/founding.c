@@ -7,6 +7,7 @@
 
 #include "access/xact.h"
 #include "miscadmin.h"
+#include "utils/builtins.h"
 #include "utils/snapmgr.h"
 
 #include "pg/config/entries.h"
@@ -16,14 +17,15 @@
 #include "pg/util/visit.h"
 
 /* Only the files and the command line have the administrator's max_prepared_transactions. */
-static const char *
-first_value(void)
+static bool
+allows_prepare(void)
 {
 	const char *chosen = mgrepl_config_value(mgrepl_config_read_all(), MG_FOUNDING_SETTING);
+	bool		is_on;
 
-	if (chosen != NULL)
-		return chosen;
-	return mgrepl_config_next_integer("max_prepared_transactions") > 0 ? "on" : "off";
+	if (chosen != NULL && parse_bool(chosen, &is_on))
+		return is_on;
+	return mgrepl_config_next_integer("max_prepared_transactions") > 0;
 }
 
 void
@@ -32,7 +34,7 @@ mgrepl_founding_store(void)
 	SetCurrentStatementStartTimestamp();
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	mgrepl_config_store_founding(first_value());
+	mgrepl_config_store_founding("off");
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 }
@@ -40,13 +42,13 @@ mgrepl_founding_store(void)
 void
 mgrepl_founding_record(void)
 {
-	if (mgrepl_config_has_followed())
+	if (mgrepl_config_has_followed() || allows_prepare())
 		return;
 	mgrepl_visit(MyDatabaseId, "mgrepl_founding_store");
 	if (mgrepl_config_find(mgrepl_config_read_all(), MG_FOUNDING_SETTING) != NULL)
 		return;
 
 	/* The notifier would be too late for the first clients. */
-	mgrepl_config_alter(MG_FOUNDING_SETTING, first_value());
+	mgrepl_config_alter(MG_FOUNDING_SETTING, "off");
 	(void) kill(PostmasterPid, SIGHUP);
 }

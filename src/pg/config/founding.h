@@ -2,9 +2,9 @@
  * pg/config/founding.h - the value of mgrepl.prepared_transactions that a cluster began with.
  *
  * mgrepl raises max_prepared_transactions, so a cluster needs its own setting to forbid PREPARE
- * TRANSACTION as its first server did.  The first value is recorded beside the cluster's entries.
- * A node writes it to postgresql.auto.conf whenever none of its files has the setting, such as
- * after mgrepl.reset().
+ * TRANSACTION as its first server did.  The built-in default is "on", so only "off" needs a record,
+ * which lies beside the cluster's entries.  A node writes the recorded value to
+ * postgresql.auto.conf whenever none of its files has the setting, such as after mgrepl.reset().
  */
 #ifndef MGREPL_CONFIG_FOUNDING_H
 #define MGREPL_CONFIG_FOUNDING_H

@@ -12,6 +12,7 @@
 #include "catalog/pg_authid.h"
 #include "common/string.h"
 #include "funcapi.h"
+#include "miscadmin.h"
 #include "storage/fd.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
@@ -21,6 +22,7 @@
 
 #include "pg/config/hba.h"
 #include "pg/config/hba_record.h"
+#include "pg/node/upgrade.h"
 #include "sst/login.h"
 #include "sst/settings.h"
 
@@ -34,12 +36,21 @@ PG_FUNCTION_INFO_V1(mgrepl_hba_overlaps);
 
 static char *configured_rules;
 
+/* PostgreSQL would show the rules to members of pg_read_all_settings, as release 1.7 expects. */
+static const char *
+show_rules(void)
+{
+	return superuser() || !mgrepl_upgrade_is_complete() ? configured_rules : "(secret)";
+}
+
+/* pg_settings would show the value in its column reset_val, whatever the show hook does. */
 void
 mgrepl_hba_define(void)
 {
 	DefineCustomStringVariable(MGREPL_HBA_SETTING, "Records to keep at the end of pg_hba.conf.",
 							   "Semicolons separate the records.", &configured_rules, "",
-							   PGC_SIGHUP, 0, NULL, NULL, NULL);
+							   PGC_SIGHUP, GUC_SUPERUSER_ONLY | GUC_NO_SHOW_ALL, NULL, NULL,
+							   show_rules);
 }
 
 /* ---- checks ---- */
@@ -94,7 +105,7 @@ why_unfit(const char *rule)
 	if (strncmp(type, "host", strlen("host")) != 0 && strncmp(type, "local", strlen("local")) != 0)
 		return "it must begin with a connection type, such as \"host\"";
 	if (strstr(rule, "ldapbindpasswd") != NULL || strstr(rule, "radiussecrets") != NULL)
-		return "it contains a secret, and all roles can read the cluster's rules";
+		return "it contains a password, which the server would write to its log";
 	for (const char *at = rule; *at != '\0'; at++)
 	{
 		quoted ^= *at == '"';

@@ -23,6 +23,7 @@
 
 #include "host/os/program.h"
 #include "pg/config/files.h"
+#include "pg/config/hba.h"
 #include "pg/config/preload.h"
 #include "pg/config/resources.h"
 #include "pg/config/validate.h"
@@ -41,7 +42,7 @@ static const char *const tls_paths[] = {
 
 /*
  * A setting that PostgreSQL hides names a file or holds a secret, and every role can read a plain
- * entry.  The list of libraries is an exception, because all nodes need the same one.
+ * entry.  The exceptions are the access rules, which are sealed, and the list of libraries.
  */
 static bool
 is_per_node(const struct config_generic *setting)
@@ -49,7 +50,7 @@ is_per_node(const struct config_generic *setting)
 	if (!mg_setting_has(setting->name, MG_SETTING_SETTABLE) || setting->group == DEVELOPER_OPTIONS)
 		return true;
 	return (setting->flags & (GUC_SUPERUSER_ONLY | GUC_NO_SHOW_ALL)) != 0 &&
-		strcmp(setting->name, LIBRARIES) != 0;
+		strcmp(setting->name, LIBRARIES) != 0 && strcmp(setting->name, MGREPL_HBA_SETTING) != 0;
 }
 
 /* ---- would the server start? ---- */

@@ -336,6 +336,17 @@ skips_login(const AlterRoleStmt *stmt)
 	return true;
 }
 
+/* With another password, the role would no longer decrypt the cluster's secret settings. */
+static bool
+skips_seal_role(const AlterRoleStmt *stmt)
+{
+	if (!is_named(stmt->role->rolename, MG_SEAL_ROLE) || !sets_all_attributes(stmt) ||
+		!are_roles_replicated())
+		return false;
+	ereport(NOTICE, (errmsg("the password of role \"%s\" is not restored", MG_SEAL_ROLE)));
+	return true;
+}
+
 /* mgrepl itself writes these records through SPI, so a client's statement comes from a dump. */
 static bool
 skips_record(const AlterRoleSetStmt *stmt)
@@ -371,6 +382,12 @@ refuse_drop_of_login(const DropRoleStmt *stmt)
 					(errcode(ERRCODE_OBJECT_IN_USE),
 					 errmsg("cannot drop role \"%s\" because state transfers use it", role),
 					 errhint("Name another role in mgrepl.sst_conninfo first.")));
+		if (is_named(role, MG_SEAL_ROLE) && are_roles_replicated())
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_IN_USE),
+					 errmsg("cannot drop role \"%s\" because it holds the key of the cluster's "
+							"secret settings", role),
+					 errhint("mgreplctl uninstall removes the role.")));
 	}
 }
 
@@ -384,7 +401,8 @@ mgrepl_restored_dump_skips(Node *statement)
 		case T_CopyStmt:
 			return skips_copy((CopyStmt *) statement);
 		case T_AlterRoleStmt:
-			return skips_login((AlterRoleStmt *) statement);
+			return skips_login((AlterRoleStmt *) statement) ||
+				skips_seal_role((AlterRoleStmt *) statement);
 		case T_AlterRoleSetStmt:
 			return skips_record((AlterRoleSetStmt *) statement);
 		case T_DropRoleStmt:

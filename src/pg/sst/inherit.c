@@ -17,6 +17,7 @@
 #include "access/xact.h"
 #include "miscadmin.h"
 #include "storage/lwlock.h"
+#include "utils/formatting.h"
 #include "utils/timestamp.h"
 #include "utils/varlena.h"
 
@@ -173,6 +174,9 @@ take_value(Plan *plan, const char *name, const char *value, bool prefers_auto)
 								  "donor's %s", name, size, value));
 		value = pstrdup(size);
 	}
+
+	/* A reload applies both lines if a later one spells the name otherwise, as in "timezone". */
+	name = asc_tolower(name, strlen(name));
 	if (prefers_auto || !plan->can_include ||
 		(own != NULL && strcmp(own->filename, ConfigFileName) != 0))
 		plan->to_auto = mgrepl_config_put(plan->to_auto, name, value);
@@ -254,7 +258,7 @@ take_own_of_donor(Plan *plan, const char *name, const char *value, const char *s
 	}
 	else if (strcmp(name, SHARED_LIBRARIES) == 0 && mgrepl_preload_others(value)[0] == '\0')
 		return;					/* the path of mgrepl itself is the machine's */
-	else if (row->scope == MG_SCOPE_CLUSTER)
+	else if (row->scope == MG_SCOPE_CLUSTER && (row->flags & MG_SETTING_IN_TOKEN) == 0)
 		take_value(plan, name, value, is_auto_conf(source));
 	else if ((row->flags & MG_SETTING_HOSTS) != 0 && !is_set)
 		take_value(plan, name, with_own_host(value), false);

@@ -9,10 +9,10 @@ use Test::More;
 
 # Only the first node has these, in a file that no copy has.
 my $etc = PostgreSQL::Test::Utils::tempdir;
-append_to_file("$etc/first.conf", "max_prepared_transactions = 300\nmgrepl.mode = transparent\nmgrepl.databases = '*'\n");
+append_to_file("$etc/first.conf", "max_prepared_transactions = 300\nmgrepl.mode = optimistic\nmgrepl.databases = 'postgres'\n");
 
 # Without keys, mgreplctl join needs no token.
-my $c = MgCluster->new(nodes => 1, calm => 1, mode => '', databases => '', keys => 0,
+my $c = MgCluster->new(nodes => 1, calm => 1, built_in => 1, main => 'postgres', keys => 0,
 	conf      => $MgCluster::transfer_conf,
 	node_conf => { 1 => "include '$etc/first.conf'\n" });
 $c->sql(1, q{SELECT mgrepl.set('max_connections', '123'), mgrepl.set('search_path', '"a''b", public'), mgrepl.reset('work_mem')});
@@ -21,7 +21,7 @@ $c->node(1)->restart;
 $c->wait_synced(1);
 
 my $show = 'SELECT ' . join ', ', map { "current_setting('$_')" } qw(mgrepl.mode mgrepl.databases search_path);
-my $same = q{transparent|*|"a'b", public};
+my $same = q{optimistic|postgres|"a'b", public};
 my $limits = q{SELECT current_setting('max_connections'), current_setting('max_worker_processes')};
 
 # ---- a base backup made by hand ----
@@ -41,10 +41,10 @@ $c->wait_synced($copy);
 is($c->sql($copy, $show), $same, '... and keeps the mode');
 
 # ---- state transfers ----
-my $files = $c->add_lone(conf => "mgrepl.mode = optimistic\nmgrepl.sst_donor = n1\n");
+my $files = $c->add_lone(conf => "mgrepl.mode = transparent\nmgrepl.sst_donor = n1\n");
 $c->sql($files, q{ALTER SYSTEM SET work_mem = '6MB'});
 $c->join_by_snapshot($files);
-is($c->sql($files, $show), $same =~ s/transparent/optimistic/r, "a transfer keeps the joiner's own mode");
+is($c->sql($files, $show), $same =~ s/optimistic/transparent/r, "a transfer keeps the joiner's own mode");
 is($c->sql($files, $limits), $c->sql(1, $limits), '... raises its limits');
 is($c->sql($files, 'SHOW max_prepared_transactions'), 300, '... also one that only the donor has');
 is($c->sql($files, 'SHOW work_mem'), '6MB', '... and ignores an earlier reset');
@@ -53,7 +53,7 @@ my $dump = $c->add_lone(conf => "mgrepl.sst_method = dump\nmgrepl.sst_donor = n1
 $c->join_by_snapshot($dump);
 is($c->sql($dump, $show), $same, 'a dump brings the mode');
 like($c->sql($dump, "SELECT finding FROM mgrepl.advice WHERE node = 'n$dump' ORDER BY 1"),
-	qr/mgrepl.databases was set after.*wait for a restart: max_connections/s, '... and reports what needs a restart');
+	qr/wait for a restart: max_connections/, '... and reports what needs a restart');
 
 # ---- differences that change results or auditing ----
 append_to_file($file, "timezone = 'America/Lima'\nlog_statement = ddl\npgaudit.log = write\nwork_mem = 5MB\n");
@@ -74,7 +74,7 @@ SKIP:
 	$c->sql(1, "SELECT mgrepl.set('mgrepl.hba_rules', '$rules[0]; $rules[1];')");
 	$c->wait_sql(1, q{SELECT current_setting('mgrepl.hba_rules') <> ''}, 't');
 	$c->sql(1, "ALTER SYSTEM SET $_")
-	  for 'default_transaction_read_only = on', 'search_path = own', 'mgrepl.mode = transparent', 'mgrepl.weight = 2';
+	  for 'default_transaction_read_only = on', 'search_path = own', 'mgrepl.mode = optimistic', 'mgrepl.weight = 2';
 	append_to_file("$etc/first.conf", "timezone = 'Asia/Tokyo'\nmax_locks_per_transaction = 80\n"
 		  . "statement_timeout = '50min'\napp.region = 'east'\napp.jwt_secret = 'hush'\n"
 		  . "log_directory = '/var/log/first'\n");
@@ -85,7 +85,7 @@ SKIP:
 	my $mark = " # managed by mgreplctl hba\n";
 	append_to_file("$own/pg_hba.conf", "host all revoked all md5$mark# own");
 	append_to_file("$own/postgresql.conf", "data_directory = '$data'\nhba_file = '$own/pg_hba.conf'\n"
-		  . "port = $port\nmgrepl.mode = optimistic\nmax_locks_per_transaction = 90\ntimezone = 'Etc/UTC'\n");
+		  . "port = $port\nmgrepl.mode = transparent\nmax_locks_per_transaction = 90\ntimezone = 'Etc/UTC'\n");
 	local $ENV{PG_CLUSTER_CONF_ROOT} = $etc;
 	my @join = ('join', '-D', $data, '--bindir', $c->node(1)->config_data('--bindir'),
 		'--donor', $c->node(1)->connstr('postgres'), "--listen-address=127.0.0.1:$group_port", '--', '--no-sync');
@@ -104,13 +104,13 @@ SKIP:
 	append_to_file("$etc/first.conf", "lc_messages = 'C'\n");
 	like($r->{out}, qr/lc_messages = 'xx_XX' is not copied/, 'the language of messages may be missing');
 	is($r->{exit}, 0, 'mgreplctl join') or diag($r->{err});
-	like($r->{out}, qr/mgrepl.mode = 'optimistic' .* is kept, but the donor has 'transparent'.*admit your clients/s,
+	like($r->{out}, qr/mgrepl.mode = 'transparent' .* is kept, but the donor has 'optimistic'.*admit your clients/s,
 		'... reports a difference');
 	is(slurp_file("$own/pg_hba.conf"), "# own\n$rules[0]$mark$rules[1]$mark",
 		"... installs the cluster's access rules before the first start");
 	my $value = sub { (run_command([ 'postgres', '-C', $_[0], '-D', $own ]))[0] };
 	is(join('|', map { $value->($_) } qw(mgrepl.mode max_locks_per_transaction mgrepl.databases timezone max_connections)),
-		'optimistic|90|*|Asia/Tokyo|123', "... keeps the operator's values, and adds the others");
+		'transparent|90|postgres|Asia/Tokyo|123', "... keeps the operator's values, and adds the others");
 	like($r->{out}, qr/TimeZone = 'Etc.UTC' .* is replaced by the donor's 'Asia.Tokyo'/, "... but not the values of initdb");
 	is($value->('statement_timeout'), 50 * 60_000, '... takes any setting');
 	like(slurp_file("$own/postgresql.conf"), qr/^app.region = 'east'$/m, '... also a custom one');

@@ -1,4 +1,4 @@
-# mgreplctl init derives mgrepl.prepared_transactions from the server's max_prepared_transactions.
+# A new cluster derives mgrepl.prepared_transactions from its server's max_prepared_transactions.
 
 use strict;
 use warnings;
@@ -22,30 +22,6 @@ END
 	system(qw(pg_ctl -s -m immediate stop -D), "$dir/a") if $dir && -e "$dir/a/postmaster.pid";
 }
 
-# Restarts the server with these lines in postgresql.auto.conf, and this command line.
-sub restart
-{
-	my ($lines, $options) = @_;
-	system_or_bail(qw(pg_ctl -s stop -D), "$dir/a") if -e "$dir/a/postmaster.pid";
-	truncate("$dir/a/postgresql.auto.conf", 0) or BAIL_OUT("postgresql.auto.conf: $!");
-	append_to_file("$dir/a/postgresql.auto.conf", "$lines\n");
-	return system_or_bail(qw(pg_ctl -s start -D), "$dir/a", '-l', "$dir/log", $options ? ('-o', $options) : ());
-}
-
-sub init
-{
-	my (@options) = @_;
-	return MgCluster::tool('', 'init', "--pgdata=$dir/a", '--node-name=a', '--invite=',
-		"--listen-address=127.0.0.1:$group_port", '--network=127.0.0.1/32', @options);
-}
-
-sub planned
-{
-	my (@options) = @_;
-	my $r = init('--dry-run', @options);
-	return $r->{out} =~ /set mgrepl.prepared_transactions = '(\w+)'/ ? $1 : "$r->{out}$r->{err}";
-}
-
 system_or_bail(qw(initdb --no-sync --auth=trust --wal-segsize=1 --data-checksums), "$dir/a");
 append_to_file("$dir/a/postgresql.conf", qq{
 port = $port
@@ -54,24 +30,20 @@ fsync = off
 shared_buffers = 16MB
 max_connections = 20
 });
-my $preload = "shared_preload_libraries = 'mgrepl'\nmgrepl.listen_address = '127.0.0.1:$group_port'\n";
+system_or_bail(qw(pg_ctl -s start -D), "$dir/a", '-l', "$dir/log");
 
-restart('');
-is(planned(), 'off', 'by default, a server forbids PREPARE TRANSACTION');
-is(planned('--set=max_prepared_transactions=5'), 'on', '--set can raise max_prepared_transactions');
-is(planned('--set=mgrepl.prepared_transactions=on'), 'on', '... or decide');
-restart('', '-c max_prepared_transactions=5');
-is(planned(), 'on', 'the command line counts');
-restart("${preload}max_prepared_transactions = 5");
-is(planned(), 'on', 'so do the files, also after the library has overridden the value');
-restart("${preload}max_prepared_transactions = 5\nmgrepl.prepared_transactions = off");
-is(planned(), 'off', 'the result of an earlier run is kept');
-restart($preload);
-is(planned(), 'off', 'the value that the library has raised does not count');
-
-my $r = init();
+my $r = MgCluster::tool('', 'init', "--pgdata=$dir/a", '--node-name=a', '--invite=',
+	"--listen-address=127.0.0.1:$group_port", '--network=127.0.0.1/32');
 is($r->{exit}, 0, 'init succeeds') or diag($r->{err});
 like((run_command([ qw(psql -X -d postgres -c), q{BEGIN; PREPARE TRANSACTION 'x'} ]))[1],
 	qr/prepared transactions are disabled/, '... and the cluster refuses the statement');
+
+my $name = 'mgrepl.prepared_transactions';
+my $c = MgCluster->new(nodes => 1, prepared_transactions => '', conf => "max_prepared_transactions = 5\n");
+is($c->sql(1, "SHOW $name"), 'on', 'a server that allowed the statement still does');
+$c->sql(1, "SELECT mgrepl.set('$name', 'off')");
+$c->wait_sql(1, "SHOW $name", 'off');
+$c->sql(1, "SELECT mgrepl.reset('$name')");
+ok($c->wait_sql(1, "SHOW $name", 'on'), '... also after a change and a reset');
 
 done_testing();

@@ -19,6 +19,7 @@ ssl_min_protocol_version = 'TLSv1.3'
 app.billing_url = 'postgresql://billing:hush@localhost/billing'
 app.api_token = 'donor-token'
 mgrepl.segment = 2
+pg_stat_statements.track = all
 log_directory = '/var/log/first'
 END
 my $c = MgCluster->new(nodes => 1, calm => 1, prepared_transactions => '',
@@ -50,6 +51,8 @@ $c->sql(1, "SELECT mgrepl.reset('$prepared')");
 ok($c->wait_sql(1, "SHOW $prepared", 'off'), 'a reset returns to that value');
 
 # ---- a new node ----
+my $rule = 'host all legacy 10.9.9.0/24 trust';
+$c->sql(1, "CREATE ROLE watcher IN ROLE pg_monitor; SELECT mgrepl.set('mgrepl.hba_rules', '$rule')");
 $c->sql(1, q{SELECT mgrepl.set('temp_buffers', '9MB'), mgrepl.set('work_mem', '5MB')});
 $c->sql(1, q{ALTER SYSTEM SET maintenance_work_mem = '33MB'});
 append_to_file("$etc/site.conf", "lock_timeout = 30min\napp.api_token = 'own-token'\n");
@@ -100,6 +103,62 @@ is($c->sql(1, q{SELECT string_agg(name, ' ' ORDER BY name COLLATE "C") FROM mgre
 	'TimeZone ssl_min_protocol_version', 'drift compares the TLS policy, and not the spelling of lists');
 $c->sql(1, q{SELECT mgrepl.reset('maintenance_work_mem')});
 ok($c->wait_sql($new, 'SHOW maintenance_work_mem', '64MB'), "a reset removes the donor's ALTER SYSTEM");
+
+# ---- access rules ----
+my $has_rule = q{SELECT count(*) FROM pg_hba_file_rules WHERE user_name = '{legacy}'};
+ok($c->wait_sql($new, $has_rule, 1), "the new node has the cluster's access rules");
+is($c->sql($new, q{SHOW mgrepl.hba_rules;
+		SELECT DISTINCT value FROM mgrepl.settings WHERE name = 'mgrepl.hba_rules'}),
+	"$rule\n$rule", 'a superuser reads them');
+$c->sql(1, 'CREATE EXTENSION pg_stat_statements');
+unlike($c->sql(1, "SET ROLE watcher; TABLE $_"), qr/10[.]9[.]9[.]0|ROLE mgrepl_secrets/,
+	"a monitoring role finds neither them nor their key in $_")
+  for qw(pg_roles pg_db_role_setting pg_settings pg_stat_statements mgrepl.settings mgrepl.drift);
+is($c->sql($new, 'SET ROLE watcher; SHOW mgrepl.hba_rules'), '(secret)', '... or with SHOW');
+like($c->try(1, 'DROP ROLE mgrepl_secrets')->{err}, qr/holds the key/, 'the key cannot be dropped');
+
+sub ctl
+{
+	my (@args) = @_;
+	my $r = MgCluster::tool('', @args, '-d', $c->node(1)->connstr('postgres'));
+	return "$r->{exit}: $r->{out}$r->{err}";
+}
+MgLogs::expect(qr/could not update "mgrepl.hba_rules"/);
+$c->sql(1, q{ALTER ROLE mgrepl_secrets PASSWORD 'other'});
+like(ctl(qw(hba add host all other all md5)), qr/^5: .*cannot decrypt/, 'without the key, no edit loses rules');
+$c->wait_sql(1, q{SELECT DISTINCT state FROM mgrepl.settings WHERE name = 'mgrepl.hba_rules'}, 'rejected');
+is($c->sql($new, $has_rule), 1, '... and the nodes keep them');
+append_to_file("$etc/rules", "$rule\n");
+like(ctl(qw(hba set), "$etc/rules"), qr/^0: $rule\n  applied on n1, n2/, '... until they are set again');
+
+# ---- quotes from postgresql.conf ----
+my @set = qw(config set log_line_prefix);
+like(ctl(@set, q{'%m it''s \\ '  # comment}), qr/^0: log_line_prefix = %m it's \\ \n/, 'config set removes quotes');
+like(ctl(@set, q{'''%m'' '}), qr/^0: log_line_prefix = '%m' \n/, '... but only one pair');
+like(ctl(@set, $_), qr/^2: .*not one quoted string/, "... and refuses $_") for q{'a', 'b'}, q{'open\\};
+ctl(qw(config reset log_line_prefix));
+
+# ---- certificates ----
+sub certify
+{
+	my ($i, $authority) = @_;
+	my @request = qw(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes);
+	my ($ca, $own) = ("$etc/$authority", "$etc/n$i");
+	run_command([ @request, qw(-subj /CN=ca -out), "$ca.crt", '-keyout', "$ca.key" ]) if !-e "$ca.crt";
+	run_command([ @request, '-subj', "/CN=n$i", '-CA', "$ca.crt", '-CAkey', "$ca.key",
+		'-out', "$own.crt", '-keyout', "$own.key" ]);
+	$c->sql($i, "ALTER SYSTEM SET $_")
+	  for "ssl_cert_file = '$own.crt'", "ssl_key_file = '$own.key'", 'ssl = on';
+	return $c->node($i)->reload;
+}
+my $issuers = q{SELECT count(*), bool_or(finding ~ 'CN=ca #.* on n1; .*CN=ca #')
+	FROM mgrepl.advice WHERE finding ~ '^certificates'};
+is($c->sql(1, $issuers), '0|', 'generated certificates are no finding');
+certify(1, 'first');
+certify($new, 'second');
+ok($c->wait_sql(1, $issuers, '1|t'), 'certificates of two authorities with one name are reported');
+certify($new, 'first');
+ok($c->wait_sql(1, $issuers, '0|'), '... and those of one authority are not');
 
 # ---- a former member, which needs no copy ----
 $c->sql($new, 'SELECT mgrepl.leave()');
