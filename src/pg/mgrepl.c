@@ -17,6 +17,7 @@
 #include "bgworkers/databases.h"
 #include "bgworkers/workers.h"
 #include "host/os/syscalls.h"
+#include "pg/access/certificate.h"
 #include "pg/access/first_node.h"
 #include "pg/capture/hide.h"
 #include "pg/capture/install.h"
@@ -172,6 +173,7 @@ _PG_init(void)
 	mgrepl_prepared_install();
 	mgrepl_slot_functions_install();
 	mgrepl_xact_status_install();
+	mgrepl_certificate_replace_lost();
 	mgrepl_workers_register();
 	mgrepl_self_test_note_server();
 	mgrepl_internals_check_replacements();

@@ -27,6 +27,7 @@ print_invitation(const char *name, void *arg)
 static void
 print_bootstrap(const init_plan *p)
 {
+	cli_say("  record whether clients may prepare transactions, in mgrepl.prepared_transactions");
 	cli_say("  create a cluster with node \"%s\"", p->node.name);
 	(void) init_plan_each_invited(p, print_invitation, NULL);
 }

@@ -112,8 +112,6 @@ init_plan_note_options(init_plan *p)
 static bool
 choose_database(init_plan *p, PGconn *conn)
 {
-	const char *further = conf_get(&p->node.settings, "mgrepl.databases");
-
 	if (p->database[0] != '\0')
 		return true;
 	if (cli_value(conn,
@@ -123,7 +121,7 @@ choose_database(init_plan *p, PGconn *conn)
 				  " ON s.name = 'mgrepl.database' AND s.source <> 'default'"
 				  " LEFT JOIN pg_database d ON NOT d.datistemplate AND d.datname <> 'postgres',"
 				  " coalesce(s.setting, d.datname, 'postgres') chosen",
-				  further, p->database, sizeof(p->database)))
+				  p->databases, p->database, sizeof(p->database)))
 		return true;
 	cli_error("the server has several databases, and not all of them are to be replicated");
 	cli_hint("Choose the main database with --database=NAME.");
@@ -134,17 +132,20 @@ choose_database(init_plan *p, PGconn *conn)
 static bool
 choose_further_databases(init_plan *p, PGconn *conn)
 {
-	char		value[CLI_TEXT_MAX];
+	const char *given = conf_get(&p->node.settings, "mgrepl.databases");
 
-	return init_show(conn, "mgrepl.databases", value) &&
-		cli_setup_default(&p->node, "mgrepl.databases", value[0] != '\0' ? value : "*");
+	if (given == NULL)
+		return cli_value(conn, "SELECT coalesce(current_setting('mgrepl.databases', true), '*')",
+						 NULL, p->databases, sizeof(p->databases));
+	strlcpy(p->databases, given, sizeof(p->databases));
+	return true;
 }
 
 /* pg/admin/adopt.c makes the same choice. */
 PGresult *
 init_plan_databases(const init_plan *p, PGconn *conn)
 {
-	const char *values[] = {p->database, conf_get(&p->node.settings, "mgrepl.databases")};
+	const char *values[] = {p->database, p->databases};
 
 	return cli_query(conn,
 		"WITH listed AS (SELECT coalesce(replace(m[1], '\"\"', '\"'), m[2]) AS name"
@@ -168,9 +169,7 @@ init_plan_add_own_settings(init_plan *p)
 	return cli_setup_default(node, "mgrepl.cluster_address", address) &&
 		cli_setup_identity(node) &&
 		(p->cluster_name == NULL ||
-		 conf_set(&node->settings, "mgrepl.cluster_name", p->cluster_name)) &&
-		cli_setup_default(node, "mgrepl.mode", "transparent") &&
-		cli_setup_default(node, "mgrepl.quorum", "voters");
+		 conf_set(&node->settings, "mgrepl.cluster_name", p->cluster_name));
 }
 
 /* pgaudit must be loaded after mgrepl, so mgrepl is added in front, or moved there if necessary. */

@@ -14,6 +14,7 @@ typedef struct init_plan
 	cli_target	target;
 	const char *cluster_name;
 	char		database[MG_NAME_BYTES_MAX];	/* the main one; "": not chosen yet */
+	char		databases[CLI_TEXT_MAX];	/* the value that mgrepl.databases will have */
 	const char *networks;
 	const char *invite;			/* names, separated by commas */
 	int			http_port;		/* 0: not specified */

@@ -34,8 +34,8 @@ sub blocks
 # This test runs as the server's user; make test-systemd uses sudo.
 my ($init) = (blocks('../README.md', 'Set up a cluster'))[0] =~ /^sudo (mgreplctl init .*?) +#/;
 my @steps = blocks('admin/cluster.md', 'Add a running server');
-is(@steps, 4, 'running-server.md has its steps');
-my ($conf, $hba, $invite, $come) = @steps;
+is(@steps, 3, 'running-server.md has its steps');
+my ($conf, $invite, $come) = @steps;
 
 my %node;
 
@@ -61,18 +61,10 @@ sub standalone
 sub server
 {
 	my ($name, $i) = @_;
-	my $own = $conf =~ s/node_name = '\w+'/node_name = '$name'/r;
+	my $own = $conf;
 	$own =~ s/^(mgrepl\.listen_address = ')[\d.]+/$1 . $net->host($i)/me;
 	my $node = standalone($name);
-	$node->start;
-	$node->safe_psql('postgres', 'CREATE DATABASE mgrepl');
-	$node->stop;
 	$node->append_conf('postgresql.conf', $own);
-	system_or_bail('cp', '-p', $node{a}->data_dir . "/$_", $node->data_dir) for qw(mgrepl.pgpass server.crt server.key);
-	my $file = $node->data_dir . '/pg_hba.conf';
-	my $rest = slurp_file($file);
-	unlink $file;
-	append_to_file($file, $hba . $rest);
 	return started($name, $i);
 }
 
@@ -82,7 +74,7 @@ sub typed
 	my ($name, $commands) = @_;
 	my %r = (out => '', err => '');
 	local @ENV{qw(PGHOST PGPORT PGDATABASE)} = ($node{$name}->host, $node{$name}->port, 'postgres');
-	IPC::Run::run([ 'sh', '-ec', $commands ], '<', '/dev/null', '>', \$r{out}, '2>', \$r{err}, IPC::Run::timeout(MgCluster::limit_s(120)));
+	IPC::Run::run([ 'bash', '-ec', $commands ], '<', '/dev/null', '>', \$r{out}, '2>', \$r{err}, IPC::Run::timeout(MgCluster::limit_s(120)));
 	$r{ok} = $? == 0;
 	return \%r;
 }
@@ -101,7 +93,8 @@ sub joins
 	my ($name, $token) = @_;
 	my $r;
 	MgCluster::wait_for("$name to join", sub {
-		$r = typed($name, $come =~ s/mgrepl\d:\.\.\./$token/r =~ s/CREATE EXTENSION/$& IF NOT EXISTS/r);
+		$r = typed($name, $come =~ s/mgrepl\d:\.\.\./$token/r =~ s/CREATE EXTENSION/$& IF NOT EXISTS/r
+			  =~ s/psql/psql -v ON_ERROR_STOP=1/r);
 		return $r->{ok} || $r->{err} !~ /no member of a primary component answered/;
 	});
 	return $r;
@@ -144,16 +137,10 @@ comes_in('b', 2, 'a');
 	my $tls = "ssl = on\nssl_cert_file = '$dir/server.crt'\nssl_key_file = '$dir/server.key'\n";
 	for my $server (@node{qw(a b)})
 	{
-		my $file = $server->data_dir . '/pg_hba.conf';
-		my $rules = slurp_file($file) =~ s/^host (?=all,replication)/hostssl /mr;
-		unlink $file;
-		append_to_file($file, $rules);
 		$server->append_conf('postgresql.conf', $tls);
 		$server->reload;
 	}
-	$hba =~ s/^host (?=all,replication)/hostssl /m;
-	$conf =~ s/user=mgrepl_transfer[^']*\K/ sslmode=verify-full sslrootcert=$dir\/server.crt/;
-	$conf .= $tls;
+	$conf .= $tls . "mgrepl.sst_conninfo = 'sslmode=verify-full sslrootcert=$dir/server.crt'\n";
 	becomes('b', 'SHOW ssl', 'on', 'the servers have a certificate');
 }
 comes_in('c', 3, 'b');
@@ -169,9 +156,9 @@ for my $name (qw(a b c))
 # ---- who was not invited ----
 server('d', 4);
 my $r = typed('d', $come =~ s/mgrepl\d:\.\.\./'gcomm:\/\/' . $net->host(1) . ':5701'/er);
-like($r->{err}, qr/does not know the key of any other node.*mgrepl\.invite\('d'\)/s, 'one that was not invited is told what is missing');
+like($r->{err}, qr/does not know the key of any other node.*mgrepl\.invite\(/s, 'one that was not invited is told what is missing');
 $r = joins('d', $token{c});
-like($r->{err}, qr/invitation token is not valid/, 'a token that was used lets nobody in');
+like($r->{err}, qr/token is mistyped, used/, 'a token that was used lets nobody in');
 
 # ---- its machine is a copy of another one's, with a key that was made there ----
 {

@@ -120,7 +120,7 @@ is_deeply(snapshot(), $before, '... and changes nothing');
 like(init(), qr/^0 /, 'init then succeeds');
 is_deeply(
 	[ sort $output =~ /^  set (.*)$/mg, $output =~ /enable TLS/ ? q{ssl = 'on'} : () ],
-	[ sort grep { !/^(?:session_preload_libraries|mgrepl_guard)/ } slurp_file("$dir/a/postgresql.auto.conf") =~ /^(\w.*)$/mg ],
+	[ sort grep { !/^(?:session_preload_libraries|mgrepl_guard|mgrepl.prepared_transactions)/ } slurp_file("$dir/a/postgresql.auto.conf") =~ /^(\w.*)$/mg ],
 	'... with the printed settings');
 like(init('--dry-run'), qr/^5 .*already belongs to a cluster/s, 'a dry run refuses a member');
 
