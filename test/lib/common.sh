@@ -166,7 +166,8 @@ mg_give()
 	mkdir -p "$dir/src"
 	cp -R README.md test docs "$dir/src/"
 	# Some tests compile these.
-	cp --parents src/pg/patch/*.c src/pg/node/{damage,error_policy}.c src/core/base.c "$dir/src/"
+	cp --parents src/pg/patch/*.c src/pg/node/{damage,error_policy}.c src/core/base.c \
+		src/pg/shortcut/plan_fields.c "$dir/src/"
 	find src -name '*.h' -exec cp --parents -t "$dir/src/" {} +
 	[ ! -d sql ] || cp -R sql "$dir/src/"
 	[ ! -d expected ] || cp -R expected "$dir/src/"

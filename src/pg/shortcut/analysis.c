@@ -30,6 +30,7 @@
 #include "pg/capture/relation.h"
 #include "pg/shortcut/analysis.h"
 #include "pg/shortcut/bounds.h"
+#include "pg/shortcut/plan_fields.h"
 #include "pg/util/compat.h"
 #include "pg/util/partition_key.h"
 #include "pg/writeset/key_hash.h"
@@ -48,7 +49,7 @@ typedef struct Analysis
 } Analysis;
 
 static bool examine_expression(Node *node, void *analysis);
-static bool examine_plan(Analysis *analysis, const Plan *plan);
+static bool examine_plan(const Plan *plan, void *analysis);
 
 static bool
 add_traits(Analysis *analysis, uint32 traits)
@@ -196,6 +197,13 @@ examine_function(Oid function, void *analysis)
 	return add_traits(analysis, traits_of_function(function));
 }
 
+/* Built-in operators that sort or group rows read nothing but their arguments. */
+static bool
+examine_operator(Oid opno, void *analysis)
+{
+	return opno >= FirstGenbkiObjectId && examine_function(get_opcode(opno), analysis);
+}
+
 static bool
 examine_domain(Analysis *analysis, Oid domain)
 {
@@ -217,7 +225,7 @@ examine_subplan(Analysis *analysis, int plan_id)
 	if (bms_is_member(plan_id, analysis->subplans))
 		return false;
 	analysis->subplans = bms_add_member(analysis->subplans, plan_id);
-	return examine_plan(analysis, list_nth(analysis->statement->subplans, plan_id - 1));
+	return examine_plan(list_nth(analysis->statement->subplans, plan_id - 1), analysis);
 }
 
 /* Examines what a node does besides calling its functions and evaluating its arguments. */
@@ -230,6 +238,9 @@ examine_expression_node(Analysis *analysis, const Node *node)
 			return examine_domain(analysis, ((const CoerceToDomain *) node)->resulttype);
 		case T_SubPlan:
 			return examine_subplan(analysis, ((const SubPlan *) node)->plan_id);
+		case T_SortGroupClause:
+			return examine_operator(((const SortGroupClause *) node)->sortop, analysis) ||
+				examine_operator(((const SortGroupClause *) node)->eqop, analysis);
 		case T_NextValueExpr:
 			return add_traits(analysis, MG_TRAIT_NEXTVAL);
 		case T_XmlExpr:
@@ -266,7 +277,6 @@ examine_expression_node(Analysis *analysis, const Node *node)
 		case T_RowCompareExpr:
 		case T_RowExpr:
 		case T_ScalarArrayOpExpr:
-		case T_SortGroupClause:
 		case T_SQLValueFunction:
 		case T_SubscriptingRef:
 		case T_TargetEntry:
@@ -602,10 +612,7 @@ examine_write(Analysis *analysis, const ModifyTable *plan)
 		traits |= MG_TRAIT_LOCKS_ROWS;
 	if (plan->operation == CMD_MERGE || plan->onConflictAction != ONCONFLICT_NONE)
 		traits |= MG_TRAIT_NO_REGION;
-	if (add_traits(analysis, traits) ||
-		examine(analysis, plan->returningLists) || examine(analysis, plan->withCheckOptionLists) ||
-		examine(analysis, plan->onConflictSet) || examine(analysis, plan->onConflictWhere) ||
-		examine(analysis, plan->mergeActionLists) || examine(analysis, MgMergeJoinConditions(plan)))
+	if (add_traits(analysis, traits))
 		return true;
 	foreach(cell, plan->resultRelations)
 	{
@@ -623,119 +630,60 @@ examine_write(Analysis *analysis, const ModifyTable *plan)
 /* ---- plans ---- */
 
 static bool
-examine_scan(Analysis *analysis, const Plan *plan, const List *index_clauses, const List *more)
+examine_scan(Analysis *analysis, const Plan *plan, const List *index_clauses)
 {
-	return examine(analysis, index_clauses) || examine(analysis, more) ||
-		(analysis->regions != NULL &&
-		 !add_scanned_rows(analysis, (const Scan *) plan, index_clauses) &&
-		 add_traits(analysis, MG_TRAIT_NO_REGION));
+	return analysis->regions != NULL &&
+		!add_scanned_rows(analysis, (const Scan *) plan, index_clauses) &&
+		add_traits(analysis, MG_TRAIT_NO_REGION);
 }
 
-static bool
-examine_join(Analysis *analysis, const Plan *plan, const List *clauses)
-{
-	return examine(analysis, ((const Join *) plan)->joinqual) || examine(analysis, clauses);
-}
-
-static bool
-examine_plans(Analysis *analysis, const List *plans)
-{
-	ListCell   *cell;
-
-	foreach(cell, plans)
-		if (examine_plan(analysis, lfirst(cell)))
-			return true;
-	return false;
-}
-
-/*
- * Examines the fields that are specific to the node's type.  The expressions for bitmaps, hash
- * keys, cache keys and partition pruning repeat the clauses of a scan or a join.
- */
+/* Examines what a node does besides running its inputs and expressions. */
 static bool
 examine_plan_node(Analysis *analysis, const Plan *plan)
 {
 	switch (nodeTag(plan))
 	{
 		case T_SeqScan:
-			return examine_scan(analysis, plan, NIL, NIL);
-		case T_IndexScan:
-			return examine_scan(analysis, plan, ((const IndexScan *) plan)->indexqualorig,
-								((const IndexScan *) plan)->indexorderbyorig);
-		case T_IndexOnlyScan:
-			return examine_scan(analysis, plan, ((const IndexOnlyScan *) plan)->recheckqual,
-								((const IndexOnlyScan *) plan)->indexorderby);
-		case T_BitmapHeapScan:
-			return examine_scan(analysis, plan, ((const BitmapHeapScan *) plan)->bitmapqualorig,
-								NIL);
-		case T_TidScan:
-			return examine_scan(analysis, plan, NIL, ((const TidScan *) plan)->tidquals);
 		case T_TidRangeScan:
-			return examine_scan(analysis, plan, NIL, ((const TidRangeScan *) plan)->tidrangequals);
+		case T_TidScan:
+			return examine_scan(analysis, plan, NIL);
+		case T_IndexScan:
+			return examine_scan(analysis, plan, ((const IndexScan *) plan)->indexqualorig);
+		case T_IndexOnlyScan:
+			return examine_scan(analysis, plan, ((const IndexOnlyScan *) plan)->recheckqual);
+		case T_BitmapHeapScan:
+			return examine_scan(analysis, plan, ((const BitmapHeapScan *) plan)->bitmapqualorig);
 		case T_ModifyTable:
 			return examine_write(analysis, (const ModifyTable *) plan);
 		case T_LockRows:
 			return add_traits(analysis, MG_TRAIT_LOCKS_ROWS);
-		case T_Append:
-			return examine_plans(analysis, ((const Append *) plan)->appendplans);
-		case T_MergeAppend:
-			return examine_plans(analysis, ((const MergeAppend *) plan)->mergeplans);
-		case T_SubqueryScan:
-			return examine_plan(analysis, ((const SubqueryScan *) plan)->subplan);
 		case T_CteScan:
 			return examine_subplan(analysis, ((const CteScan *) plan)->ctePlanId);
-		case T_NestLoop:
-			return examine_join(analysis, plan, NIL);
-		case T_HashJoin:
-			return examine_join(analysis, plan, ((const HashJoin *) plan)->hashclauses);
-		case T_MergeJoin:
-			return examine_join(analysis, plan, ((const MergeJoin *) plan)->mergeclauses);
-		case T_Limit:
-			return examine(analysis, ((const Limit *) plan)->limitOffset) ||
-				examine(analysis, ((const Limit *) plan)->limitCount);
-		case T_WindowAgg:
-			return examine(analysis, ((const WindowAgg *) plan)->startOffset) ||
-				examine(analysis, ((const WindowAgg *) plan)->endOffset);
-		case T_Result:
-			return examine(analysis, ((const Result *) plan)->resconstantqual);
-		case T_ValuesScan:
-			return examine(analysis, ((const ValuesScan *) plan)->values_lists);
-		case T_FunctionScan:
-			return examine(analysis, ((const FunctionScan *) plan)->functions);
-		case T_Agg:
-		case T_BitmapAnd:
-		case T_BitmapIndexScan:
-		case T_BitmapOr:
-		case T_Group:
-		case T_Hash:
-		case T_IncrementalSort:
-		case T_Material:
-		case T_Memoize:
-		case T_NamedTuplestoreScan:
-		case T_ProjectSet:
-		case T_RecursiveUnion:
-		case T_SetOp:
-		case T_Sort:
-		case T_Unique:
-		case T_WorkTableScan:
-			return false;
 		default:
-			return add_traits(analysis, MG_TRAITS_UNKNOWN);
+			return false;		/* examine_unknown_node() has seen the other scans of tables */
 	}
 }
 
-/* The inputs come before the node, because examine_storage() needs their traits. */
 static bool
-examine_plan(Analysis *analysis, const Plan *plan)
+examine_unknown_node(void *analysis)
 {
+	return add_traits(analysis, MG_TRAITS_UNKNOWN);
+}
+
+/* The fields come before the node, because examine_storage() needs their traits. */
+static bool
+examine_plan(const Plan *plan, void *analysis)
+{
+	static const MgPlanVisitor visitor = {
+		examine_expression, examine_plan, examine_operator, examine_unknown_node
+	};
+
 	if (plan == NULL)
 		return false;
 	check_stack_depth();
 	if (examines_errors(analysis) && plan_may_fail(plan))
 		return add_traits(analysis, MG_TRAIT_MAY_FAIL);
-	return examine_plan(analysis, outerPlan(plan)) || examine_plan(analysis, innerPlan(plan)) ||
-		examine(analysis, plan->initPlan) || examine(analysis, plan->targetlist) ||
-		examine(analysis, plan->qual) || examine_plan_node(analysis, plan);
+	return mgrepl_plan_fields_visit(plan, &visitor, analysis) || examine_plan_node(analysis, plan);
 }
 
 /* ---- entry points ---- */
@@ -757,7 +705,7 @@ mgrepl_query_traits(const QueryDesc *query, MgShortcut shortcut, MgRegions *regi
 	foreach(cell, statement->invalItems)
 		if (lfirst_node(PlanInvalItem, cell)->cacheId == PROCOID)
 			analysis.traits |= MG_TRAIT_UNREPEATABLE;
-	is_ruled_out = add_traits(&analysis, 0) || examine_plan(&analysis, statement->planTree);
+	is_ruled_out = add_traits(&analysis, 0) || examine_plan(statement->planTree, &analysis);
 	for (int id = 1; id <= list_length(statement->subplans) && !is_ruled_out; id++)
 		is_ruled_out = examine_subplan(&analysis, id);
 	return analysis.traits;
@@ -768,7 +716,7 @@ mgrepl_plan_permits(const PlanState *node, MgShortcut shortcut)
 {
 	Analysis	analysis = {.forbidden = shortcut,.statement = node->state->es_plannedstmt};
 
-	return !examine_plan(&analysis, node->plan);
+	return !examine_plan(node->plan, &analysis);
 }
 
 bool

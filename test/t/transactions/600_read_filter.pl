@@ -32,6 +32,18 @@ CREATE FUNCTION copy() RETURNS trigger STABLE LANGUAGE plpgsql
 	AS 'BEGIN NEW.v = (SELECT v FROM t WHERE id = 1); RETURN NEW; END';
 CREATE TRIGGER copy BEFORE INSERT ON copied FOR EACH ROW EXECUTE FUNCTION copy();
 CREATE FUNCTION has(int) RETURNS bool STABLE LANGUAGE sql AS 'SELECT count(*) = 1 FROM public.t WHERE id = $1';
+CREATE FUNCTION stable_v() RETURNS int STABLE LANGUAGE plpgsql AS 'BEGIN RETURN v FROM t WHERE id = 1; END';
+CREATE FUNCTION by_turns(int, int) RETURNS int STABLE LANGUAGE plpgsql
+	AS 'BEGIN RETURN btint4cmp($1, $2) * (v % 2 * 2 - 1) FROM t WHERE id = 1; END';
+CREATE FUNCTION precedes(int, int) RETURNS bool STABLE RETURN by_turns($1, $2) < 0;
+CREATE OPERATOR <<< (leftarg = int, rightarg = int, function = precedes);
+CREATE OPERATOR === (leftarg = int, rightarg = int, function = int4eq);
+CREATE OPERATOR CLASS by_turns FOR TYPE int USING btree
+	AS OPERATOR 1 <<<, OPERATOR 3 ===, FUNCTION 1 by_turns(int, int);
+CREATE TABLE pruned (id int) PARTITION BY RANGE (id);
+CREATE TABLE pruned_low PARTITION OF pruned FOR VALUES FROM (MINVALUE) TO (0);
+CREATE TABLE pruned_high PARTITION OF pruned FOR VALUES FROM (0) TO (MAXVALUE);
+INSERT INTO pruned SELECT generate_series(1, 9999);
 CREATE DOMAIN known int CHECK (has(VALUE));
 CREATE TABLE checked (id int PRIMARY KEY CHECK (has(id)));
 CREATE VIEW ruled AS SELECT 1 AS id;
@@ -257,6 +269,10 @@ is_current($literal, $bump, $_)
   for 'SELECT v(), v FROM t WHERE id = 1', 'INSERT INTO copied VALUES (1) RETURNING v',
   'INSERT INTO ruled VALUES (1) RETURNING id', q{SELECT table_to_xml('t', true, true, '')},
   'DECLARE c CURSOR FOR TABLE t; FETCH ALL c', 'TABLE one; TABLE t';
+is_current($literal, $bump, $_)
+  for 'SELECT max(n) FROM (SELECT rank() OVER (ORDER BY id) n FROM pruned) r WHERE n <= stable_v()',
+  'SELECT id FROM pruned WHERE id = stable_v()', 'SELECT id FROM post ORDER BY id USING <<< LIMIT 1',
+  'SELECT array_agg(id ORDER BY id USING <<<) FROM post';
 is_current($literal, $bump, 'TABLE one; TABLE t', "SET TRANSACTION ISOLATION LEVEL $_") for 'REPEATABLE READ', 'SERIALIZABLE';
 is_current($generic, $bump, [ "SELECT v FROM t WHERE id = $_", 2 ]) for '$1 - 1', '3 - $1', '$1 + -1', '$1 / 2';
 is_current($generic, 'INSERT INTO t VALUES (10, 1)', [ 'SELECT $1::known', 10 ]);
