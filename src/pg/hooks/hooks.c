@@ -537,6 +537,8 @@ static void
 on_object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *arg)
 {
 	mgrepl_table_locks_start_session(); /* in a background worker, at its first name lookup */
+	if (access == OAT_FUNCTION_EXECUTE)
+		mgrepl_sync_wait_before_function(object);
 	mgrepl_transfer_role_check_access(access, object);
 	mgrepl_dump_check_access(access, object);
 	if (access == OAT_NAMESPACE_SEARCH)

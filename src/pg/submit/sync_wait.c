@@ -5,6 +5,8 @@
  * utility statement runs.  mgrepl.sync_wait waits in the planner and executor hooks.  These also
  * serve transparent mode for transactions that begin inside a statement, as in a procedure.
  *
+ * A fast-path function call has no statement, so it waits in the object access hook.
+ *
  * Current rows do not depend on that patch.  If it has missed a client's statement, the executor
  * hook waits.  The statement may then have failed to find a new table, which is a visible error.
  */
@@ -19,6 +21,7 @@
 #include "tcop/tcopprot.h"
 #include "utils/acl.h"
 #include "utils/inval.h"
+#include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -409,6 +412,35 @@ void
 mgrepl_sync_wait_begin_reading(void)
 {
 	begin_reading(NULL);
+}
+
+/*
+ * The server calls the function of a FunctionCall message in MessageContext, without a query text
+ * or a portal.  Expressions that this function or a deferred trigger runs have their own context.
+ */
+static bool
+is_fast_path_call(void)
+{
+	return debug_query_string == NULL && ActivePortal == NULL &&
+		CurrentMemoryContext == MessageContext && MyBackendType == B_BACKEND && ActiveSnapshotSet();
+}
+
+void
+mgrepl_sync_wait_before_function(Oid function)
+{
+	AclResult	privilege;
+
+	if (likely(!is_fast_path_call()) || !is_wanted())
+		return;
+
+	/* The call has no plan, so it waits for everything, as a utility statement does. */
+	begin_statement(true);
+	begin_reading(NULL);
+
+	/* The server has checked the privilege before the wait. */
+	privilege = MgFunctionAclCheck(function, GetUserId(), ACL_EXECUTE);
+	if (privilege != ACLCHECK_OK)
+		aclcheck_error(privilege, OBJECT_FUNCTION, get_func_name(function));
 }
 
 /*

@@ -35,6 +35,9 @@ extern void mgrepl_sync_wait_begin_reading(void);
 /* The same from ExecutorStart.  A client's query that has not waited yet gets a new snapshot. */
 extern void mgrepl_sync_wait_before_query(QueryDesc *query);
 
+/* From the object access hook.  If a client calls the function by the fast path, does the same. */
+extern void mgrepl_sync_wait_before_function(Oid function);
+
 /* Returns true if this node can become current, so that a statement may wait for it. */
 extern bool mgrepl_sync_wait_is_possible(void);
 

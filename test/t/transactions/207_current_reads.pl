@@ -153,6 +153,7 @@ sub exchange
 		my ($type, $len) = unpack 'aN', $bytes;
 		my $message = substr $bytes, 0, 1 + $len, '';
 		push @values, substr $message, 11 if $type eq 'D';
+		push @values, substr $message, 9 if $type eq 'V';
 		push @values, $message =~ /\0C(\w+)/ if $type eq 'E';
 	}
 	return "@values";
@@ -169,6 +170,43 @@ is(exchange(execute('q'),
 exchange(parse('', 'BEGIN') . execute(''));
 is(exchange(parse('', 'TABLE h') . execute(''), 'CREATE TABLE h AS SELECT 9'), 9,
 	'Parse inside a transaction block');
+
+# ---- fast-path calls ----
+
+# The arguments and the result are text.
+sub fast_path
+{
+	my ($function, @arguments) = @_;
+	my $oid = $c->sql(3, "SELECT '$function'::regprocedure::oid");
+	return message(F => pack('Nnn', $oid, 0, scalar @arguments)
+		  . join('', map { pack 'N/a*', $_ } @arguments) . pack('n', 0));
+}
+
+sub query { my ($sql) = @_; return exchange(message(Q => "$sql\0")); }
+
+is(exchange(fast_path('rows_of_t()'), insert()), $rows, 'a fast-path call inside a block');
+query('COMMIT');
+is(exchange(fast_path('rows_of_t()'), insert()), $rows, '... and outside');
+is(exchange(fast_path('lo_get(oid)', 4711), q{SELECT lo_from_bytea(4711, 'a')}), '\x61',
+	'a new large object can be read');
+for my $case ([ 'READ COMMITTED', '62' ], [ 'REPEATABLE READ', '63' ])
+{
+	my ($level, $byte) = @$case;
+	my $for_reading = 0x40000;
+	query("BEGIN ISOLATION LEVEL $level");
+	my $fd = exchange(fast_path('lo_open(oid, int)', 4711, $for_reading),
+		"SELECT lo_put(4711, 0, '\\x$byte')");
+	is(exchange(fast_path('loread(int, int)', $fd, 1)), "\\x$byte", "$level: lo_open() waits");
+	query('COMMIT');
+}
+is(exchange(fast_path('lo_unlink(oid)', 4712), 'SELECT lo_create(4712)'), 1,
+	'a new large object can be removed');
+query('SET ROLE app');
+is(exchange(fast_path('price()'), 'REVOKE EXECUTE ON FUNCTION price FROM PUBLIC'), '42501',
+	'a revoked function cannot be called');
+query('RESET ROLE; SET mgrepl.mode = optimistic; SET mgrepl.sync_wait = on');
+is(exchange(fast_path('lo_get(oid)', 4711), q{SELECT lo_put(4711, 0, 'd')}), '\x64',
+	'mgrepl.sync_wait applies to a fast-path call');
 close $wire;
 
 # ---- how a wait ends ----
