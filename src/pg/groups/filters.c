@@ -4,18 +4,25 @@
  * postgres_fdw sends only immutable, built-in expressions.  Of the conditions that it keeps, those
  * that deparse.c accepts are added to the scan's SQL afterwards.  The scan's fdw_recheck_quals then
  * list all conditions that the group applies, and a direct UPDATE or DELETE is built from them.
+ *
+ * A group knows no policy, so it may evaluate an expression on a hidden row.  Under a policy it
+ * therefore gets only leakproof conditions and sort keys, and conditions that are guarded by the
+ * policy in a CASE.  It gets no join, aggregate or other work above the scan.
  */
 #include "pg/groups/filters.h"
 
+#include "access/stratnum.h"
 #include "access/sysattr.h"
 #include "catalog/pg_type.h"
 #include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
 #include "optimizer/appendinfo.h"
+#include "optimizer/clauses.h"
 #include "optimizer/optimizer.h"
 #include "optimizer/restrictinfo.h"
 #include "optimizer/tlist.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 
 #include "pg/groups/deparse.h"
@@ -110,6 +117,87 @@ get_plan(PlannerInfo *root, RelOptInfo *shard, Oid relid, ForeignPath *path, Lis
 		scan->fdw_recheck_quals = lappend(scan->fdw_recheck_quals, condition);
 	}
 	return scan;
+}
+
+/* ---- other clauses under a policy ---- */
+
+/* Numbers and enum values are compared without errors, although the catalog does not say so. */
+static bool
+has_leakproof_order(const PathKey *key, Oid type)
+{
+	Oid			less = get_opcode(get_opfamily_member(key->pk_opfamily, type, type,
+													  BTLessStrategyNumber));
+
+	return less == F_NUMERIC_LT || less == F_ENUM_LT ||
+		(OidIsValid(less) && get_func_leakproof(less));
+}
+
+/* postgres_fdw can choose any of the table's expressions that are equal to the key. */
+static bool
+is_leakproof_key(const PathKey *key, int table)
+{
+	ListCell   *cell;
+
+	foreach(cell, key->pk_eclass->ec_members)
+	{
+		const EquivalenceMember *member = lfirst(cell);
+
+		if (bms_is_member(table, member->em_relids) &&
+			(contain_leaked_vars((Node *) member->em_expr) ||
+			 !has_leakproof_order(key, member->em_datatype)))
+			return false;
+	}
+	return true;
+}
+
+static bool
+has_leakproof_keys(PlannerInfo *root, const Path *path)
+{
+	int			table;
+	ListCell   *cell;
+
+	/* Below UNION ALL, the parent's column can stand for any expression. */
+	if (!bms_get_singleton_member(path->parent->top_parent_relids, &table) ||
+		root->simple_rte_array[table]->rtekind != RTE_RELATION)
+		return false;
+	foreach(cell, path->pathkeys)
+		if (!is_leakproof_key(lfirst(cell), table))
+			return false;
+	return true;
+}
+
+/* A path without sort keys gets no ORDER BY, so the query node sorts the visible rows. */
+static void
+get_paths(PlannerInfo *root, RelOptInfo *shard, Oid relid)
+{
+	ListCell   *cell;
+
+	wrapped.GetForeignPaths(root, shard, relid);
+	if (shard->baserestrict_min_security >= root->qual_security_level)
+		return;
+	foreach(cell, shard->pathlist)
+	{
+		Path	   *path = lfirst(cell);
+
+		if (!has_leakproof_keys(root, path))
+			path->pathkeys = NIL;
+	}
+}
+
+static void
+get_join_paths(PlannerInfo *root, RelOptInfo *join, RelOptInfo *outer, RelOptInfo *inner,
+			   JoinType type, JoinPathExtraData *extra)
+{
+	if (root->qual_security_level == 0)
+		wrapped.GetForeignJoinPaths(root, join, outer, inner, type, extra);
+}
+
+static void
+get_upper_paths(PlannerInfo *root, UpperRelationKind stage, RelOptInfo *input, RelOptInfo *output,
+				void *extra)
+{
+	if (root->qual_security_level == 0)
+		wrapped.GetForeignUpperPaths(root, stage, input, output, extra);
 }
 
 /* ---- direct UPDATE and DELETE ---- */
@@ -272,6 +360,9 @@ mgrepl_filters_wrap(FdwRoutine *routine)
 {
 	wrapped = *routine;
 	routine->GetForeignRelSize = get_size;
+	routine->GetForeignPaths = get_paths;
+	routine->GetForeignJoinPaths = get_join_paths;
+	routine->GetForeignUpperPaths = get_upper_paths;
 	routine->GetForeignPlan = get_plan;
 	routine->PlanDirectModify = plan_direct_change;
 }

@@ -199,6 +199,37 @@ same($_, '42501') for 'INSERT INTO item VALUES (13, 50)', 'UPDATE item SET n = 5
 refused('SET ROLE clerk; INSERT INTO item VALUES (1, 1) ON CONFLICT (id, n) DO UPDATE SET price = 0',
 	qr/row-level security/);
 
+# No clause may reveal a hidden row by an error, here by a division by zero.  The first policy is
+# evaluated on the query node, and the second in the groups.
+my $leak = '10 / (i.n - 4)';
+same(q{RESET ROLE; CREATE FUNCTION is_low(int) RETURNS bool LANGUAGE plpgsql STABLE
+	AS 'BEGIN RETURN $1 < 3; END'; GRANT SELECT ON account TO clerk; ANALYZE item, account});
+my @leaks = (
+	"SELECT n FROM item i WHERE id = 12 ORDER BY $leak",
+	"SELECT id, n FROM item i ORDER BY $leak, id LIMIT 3",
+	"SELECT n FROM item i WHERE id = 12 ORDER BY $leak LIMIT 1 FOR UPDATE",
+	"SELECT DISTINCT $leak FROM item i ORDER BY 1",
+	"SELECT rank() OVER (ORDER BY $leak) FROM item i WHERE id = 12",
+	"SELECT $leak FROM item i WHERE id = 12 UNION ALL SELECT n FROM item WHERE id = 11 ORDER BY 1",
+	"SELECT id, $leak, sum($leak) FROM item i GROUP BY 1, 2 ORDER BY 1, 2",
+	"SELECT count(*) FROM account a JOIN item i ON i.id = a.id AND $leak < a.code");
+for my $policy ('is_low(n)', 'n < 3')
+{
+	same("RESET ROLE; ALTER POLICY low ON item USING ($policy); SET ROLE clerk");
+	for my $settings ('RESET enable_sort; RESET enable_hashagg',
+		'SET enable_sort = off; SET enable_hashagg = off; SET enable_partitionwise_join = on;'
+		. 'SET enable_partitionwise_aggregate = on')
+	{
+		same($settings);
+		same($_) for @leaks;
+		unlike(outcome($sharded, join ';', map { "EXPLAIN (VERBOSE) $_" } @leaks),
+			qr{Remote SQL: .* / }, "$policy: no group gets the division");
+	}
+}
+like(outcome($sharded, 'EXPLAIN (VERBOSE) SELECT n FROM item WHERE id = 12 ORDER BY price, n'),
+	qr/Remote SQL: .* ORDER BY price/, 'a group still sorts by columns');
+same('RESET enable_sort; RESET enable_hashagg');
+
 same('RESET ROLE; TABLE account ORDER BY id; TABLE item ORDER BY id, n');
 $_->quit for $sharded, $plain, $other;
 done_testing();
