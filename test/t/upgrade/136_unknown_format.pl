@@ -146,7 +146,7 @@ for my $what (sort keys %in_record)
 }
 
 is($c->sql($_, q{SELECT roname FROM pg_replication_origin WHERE roname ^@ 'mgrepl_format_'}),
-	'mgrepl_format_4', "node $_ of a new cluster has the current data format") for $c->all;
+	'mgrepl_format_5', "node $_ of a new cluster has the current data format") for $c->all;
 $c->sql(3, q{SET mgrepl.replicate = off; SELECT pg_replication_origin_create('mgrepl_format_99')});
 $c->node(3)->restart;
 expect_halt('database', qr/the\ database\ has\ format\ 99/x);
