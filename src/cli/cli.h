@@ -181,6 +181,9 @@ extern void cli_program_add(mg_program *program, const char *const *args);
 /* Runs the program with the user's locale, not with "C". */
 extern void cli_program_keep_locale(mg_program *program);
 
+/* The path of this program, or "" if it is unknown. */
+extern const char *cli_own_path(void);
+
 /* The path of PostgreSQL's program `name`: in `bindir` if given, beside this program, by PATH, or where Debian has it. */
 extern void cli_find_program(const char *bindir, const char *name, char to[CLI_PATH_MAX]);
 
@@ -246,5 +249,8 @@ extern char *cli_read_file(const char *path);
 
 /* A file that is whole and durable, or not there: false with errno. */
 extern bool cli_write_file(const char *path, const char *text, size_t len, mode_t mode);
+
+/* False with errno. */
+extern bool cli_sync_directory(const char *path);
 
 #endif							/* MG_CLI_CLI_H */

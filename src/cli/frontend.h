@@ -4,8 +4,8 @@
  * The files of mgreplctl get this header through cli.h.  Code that the extension or the arbitrator
  * shares cannot use it.
  *
- * - PQExpBuffer and psprintf() build texts of any length.  psprintf(), pg_malloc() and pg_strdup()
- *   exit without memory, and their results are released with free().
+ * - StringInfo, psprintf(), pg_malloc() and pg_strdup() exit without memory, and their results are
+ *   released with free().  A PQExpBuffer, which the quoting functions need, becomes empty instead.
  * - appendShellString() exits if the text has a line break; appendShellStringNoError() does not.
  * - Functions such as rmtree() and option_parse_int() print their errors themselves, so
  *   cli_capture_errors() does not see them.
@@ -25,6 +25,7 @@
 #include "fe_utils/option_utils.h"
 #include "fe_utils/simple_list.h"
 #include "fe_utils/string_utils.h"
+#include "lib/stringinfo.h"
 #include "pqexpbuffer.h"
 
 #endif							/* MG_CLI_FRONTEND_H */

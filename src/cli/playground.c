@@ -39,16 +39,14 @@ below(const place *p, const char *name, char path[CLI_PATH_MAX])
 	return path;
 }
 
-/* The directory as one word for a shell.  It contains no single quote. */
+/* The directory as one word for a shell; never freed. */
 static const char *
-shell_word(const place *p, char word[CLI_PATH_MAX])
+shell_word(const place *p)
 {
-	const char *plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-";
+	PQExpBuffer word = createPQExpBuffer();
 
-	if (p->dir[strspn(p->dir, plain)] == '\0')
-		return p->dir;
-	snprintf(word, CLI_PATH_MAX, "'%s'", p->dir);
-	return word;
+	appendShellString(word, p->dir);
+	return word->data;
 }
 
 /* Shows what the program says, as it comes. */
@@ -89,11 +87,7 @@ stop_server(const place *p, int node)
 static void
 begin_command(mg_program *program, const char *command)
 {
-	static char own[CLI_PATH_MAX];
-	ssize_t		n = readlink("/proc/self/exe", own, sizeof(own) - 1);
-
-	own[n > 0 ? n : 0] = '\0';
-	program->path = own;
+	program->path = cli_own_path();
 	mg_program_add(program, "%s", command);
 }
 
@@ -324,8 +318,7 @@ start_cluster(place *p)
 static int
 start(place *p)
 {
-	char		buffer[CLI_PATH_MAX];
-	const char *word = shell_word(p, buffer);
+	const char *word = shell_word(p);
 	int			code = start_cluster(p);
 
 	for (int i = 0; i < p->groups && code == CLI_DONE; i++)
@@ -358,24 +351,23 @@ static bool stop;
 static int
 run_playground(cli_target *target, const char *const *args)
 {
-	char		here[CLI_PATH_MAX];
+	char	   *dir = make_absolute_path(args[0]);
+
+	if (dir == NULL)
+		return CLI_FAILED;
+	strlcpy(p.dir, dir, sizeof(p.dir));
+	free(dir);
 
 	/* The path of a socket has 107 bytes at most. */
-	if (args[0][0] != '/' && getcwd(here, sizeof(here)) == NULL)
-		return CLI_FAILED;
-	if (strlen(args[0]) + (args[0][0] != '/' ? strlen(here) + 1 : 0) > 88)
+	if (strlen(p.dir) > 88)
 	{
 		cli_error("\"%s\" is too long for a socket path", args[0]);
 		cli_hint("Choose a shorter path, for example under /tmp.");
 		return CLI_USAGE;
 	}
-	if (args[0][0] == '/')
-		snprintf(p.dir, sizeof(p.dir), "%s", args[0]);
-	else
-		snprintf(p.dir, sizeof(p.dir), "%.88s/%s", here, args[0]);
 
 	/* pg_ctl passes the path to a shell in double quotes, and libpq splits a host at commas. */
-	if (strpbrk(p.dir, "'\"`$\\,\n") != NULL)
+	if (strpbrk(p.dir, "'\"`$\\,\r\n") != NULL)
 	{
 		cli_error("\"%s\" cannot be used as the directory of a playground", p.dir);
 		cli_hint("The path must not contain a quote, backslash, dollar sign, comma or newline.");
@@ -390,7 +382,7 @@ run_playground(cli_target *target, const char *const *args)
 		else if (!stop)
 			snprintf(options, sizeof(options), "--nodes=%d --port=%d", p.nodes, p.port);
 		cli_error("PostgreSQL cannot run as root");
-		cli_hint("runuser -u postgres -- mgreplctl playground %s %s", options, shell_word(&p, here));
+		cli_hint("runuser -u postgres -- mgreplctl playground %s %s", options, shell_word(&p));
 		return CLI_USAGE;
 	}
 	cli_catch_signals();

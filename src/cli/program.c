@@ -4,11 +4,11 @@
  */
 #include "cli/cli.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
 #include <glob.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -73,29 +73,31 @@ find_in_debian(const char *name, char to[CLI_PATH_MAX])
 	return ok;
 }
 
+const char *
+cli_own_path(void)
+{
+	static char own[CLI_PATH_MAX];
+
+	if (own[0] == '\0' && readlink("/proc/self/exe", own, sizeof(own) - 1) < 0)
+		return "";
+	return own;
+}
+
 void
 cli_find_program(const char *bindir, const char *name, char to[CLI_PATH_MAX])
 {
-	char		own[CLI_PATH_MAX] = "";
-	ssize_t		n;
-	char	   *slash;
-
 	if (bindir != NULL)
 	{
 		snprintf(to, CLI_PATH_MAX, "%s/%s", bindir, name);
 		return;
 	}
-	n = readlink("/proc/self/exe", own, sizeof(own) - 1);
-	own[n > 0 ? n : 0] = '\0';
-	slash = strrchr(own, '/');
-	if (slash != NULL)
-	{
-		*slash = '\0';
-		if (snprintf(to, CLI_PATH_MAX, "%s/%s", own, name) < CLI_PATH_MAX && access(to, X_OK) == 0)
-			return;
-	}
+	strlcpy(to, cli_own_path(), CLI_PATH_MAX);
+	get_parent_directory(to);
+	join_path_components(to, to, name);
+	if (is_absolute_path(to) && access(to, X_OK) == 0)
+		return;
 	if (is_in_path(name) || !find_in_debian(name, to))
-		snprintf(to, CLI_PATH_MAX, "%s", name);
+		strlcpy(to, name, CLI_PATH_MAX);
 }
 
 /* ---- directories and files ---- */
@@ -103,56 +105,41 @@ cli_find_program(const char *bindir, const char *name, char to[CLI_PATH_MAX])
 bool
 cli_directory_is_free(const char *path, bool *exists)
 {
-	DIR		   *dir = opendir(path);
-	struct dirent *entry;
-	bool		empty = true;
+	int			state = pg_check_dir(path); /* 0: absent, 1: empty */
 
-	*exists = dir != NULL;
-	if (dir == NULL)
-	{
-		if (errno == ENOENT)
-			return true;
-		cli_error("could not use \"%s\": %s", path, strerror(errno));
-		return false;
-	}
-	while (empty && (entry = readdir(dir)) != NULL)
-		empty = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0;
-	closedir(dir);
-	if (!empty)
+	*exists = state > 0;
+	if (state < 0)
+		cli_error("could not use \"%s\": %m", path);
+	else if (state > 1)
 	{
 		cli_error("directory \"%s\" is not empty", path);
 		cli_hint("Specify a new directory, or empty this one. Nothing was changed.");
 	}
-	else if (access(path, W_OK | X_OK) != 0)
-	{
-		cli_error("directory \"%s\" is not writable: %s", path, strerror(errno));
-		return false;
-	}
-	return empty;
+	else if (state == 1 && access(path, W_OK | X_OK) != 0)
+		cli_error("directory \"%s\" is not writable: %m", path);
+	else
+		return true;
+	return false;
 }
 
-static size_t
-length_without_slashes(const char *path)
+static const char *
+resolve(const char *path, char to[PATH_MAX])
 {
-	size_t		len = strlen(path);
-
-	while (len > 1 && path[len - 1] == '/')
-		len--;
-	return len;
+	if (realpath(path, to) == NULL)
+	{
+		strlcpy(to, path, PATH_MAX);
+		canonicalize_path(to);
+	}
+	return to;
 }
 
 bool
 cli_is_same_directory(const char *a, const char *b)
 {
-	char	   *real_a = realpath(a, NULL);
-	char	   *real_b = realpath(b, NULL);
-	size_t		len = length_without_slashes(a);
-	bool		same = real_a != NULL && real_b != NULL ? strcmp(real_a, real_b) == 0 :
-		len == length_without_slashes(b) && strncmp(a, b, len) == 0;
+	char		real_a[PATH_MAX];
+	char		real_b[PATH_MAX];
 
-	free(real_a);
-	free(real_b);
-	return same;
+	return strcmp(resolve(a, real_a), resolve(b, real_b)) == 0;
 }
 
 static const char *keep_root;
@@ -173,6 +160,7 @@ remove_one(const char *path, const struct stat *st, int flag, struct FTW *ftw)
 	return 0;
 }
 
+/* Unlike rmtree(), this enters no other file system, and also removes a file or a link. */
 bool
 cli_directory_clear(const char *path, bool keep)
 {
@@ -189,54 +177,54 @@ cli_directory_clear(const char *path, bool keep)
 char *
 cli_read_file(const char *path)
 {
+	char	   *text = pg_malloc0(CLI_FILE_MAX);
 	FILE	   *file = fopen(path, "re");
-	char	   *text = malloc(CLI_FILE_MAX);
-	size_t		n = 0;
+	size_t		n;
+	bool		is_whole;
 
-	if (text == NULL || (file == NULL && errno != ENOENT))
+	if (file == NULL && errno == ENOENT)
+		return text;
+	if (file == NULL)
 	{
-		cli_error("could not read file \"%s\": %s", path, strerror(errno));
-		if (file != NULL)
-			fclose(file);
+		cli_error("could not read file \"%s\": %m", path);
 		free(text);
 		return NULL;
 	}
-	if (file != NULL)
+	n = fread(text, 1, CLI_FILE_MAX, file);
+	is_whole = !ferror(file) && n < CLI_FILE_MAX;
+	fclose(file);
+	if (!is_whole)
+		cli_error("could not read file \"%s\", or it is too large", path);
+	else if (strlen(text) != n)
 	{
-		n = fread(text, 1, CLI_FILE_MAX, file);
-		if (ferror(file) || n == CLI_FILE_MAX)
-		{
-			cli_error("could not read file \"%s\", or it is too large", path);
-			fclose(file);
-			free(text);
-			return NULL;
-		}
-		fclose(file);
+		cli_error("file \"%s\" contains a zero byte", path);
+		cli_hint("If its encoding is UTF-16, save it as UTF-8.");
 	}
-	text[n] = '\0';
-	if (strlen(text) == n)
+	else
 		return text;
-	cli_error("file \"%s\" contains a zero byte", path);
-	cli_hint("If its encoding is UTF-16, save it as UTF-8.");
 	free(text);
 	return NULL;
+}
+
+bool
+cli_sync_directory(const char *path)
+{
+	int			fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	bool		good = fd >= 0 && fsync(fd) == 0;
+
+	if (fd >= 0)
+		close(fd);
+	return good;
 }
 
 static bool
 sync_directory_of(const char *path)
 {
 	char		dir[CLI_PATH_MAX];
-	const char *slash = strrchr(path, '/');
-	int			fd;
-	bool		good;
 
-	snprintf(dir, sizeof(dir), "%.*s", slash == NULL ? 1 : slash == path ? 1 : (int) (slash - path), slash == NULL ? "." : path);
-	fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	if (fd < 0)
-		return false;
-	good = fsync(fd) == 0;
-	close(fd);
-	return good;
+	strlcpy(dir, path, sizeof(dir));
+	get_parent_directory(dir);
+	return cli_sync_directory(dir[0] != '\0' ? dir : ".");
 }
 
 bool

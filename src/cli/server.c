@@ -69,17 +69,13 @@ on_cluster(void *arg, char *line)
 static bool
 set_directory(cli_server *server, const char *pgdata)
 {
-	char		here[CLI_PATH_MAX] = "";
-	size_t		len = strlen(pgdata);
+	char	   *absolute = make_absolute_path(pgdata);
+	bool		good = absolute != NULL && cli_append(server->pgdata, sizeof(server->pgdata), "%s", absolute);
 
-	while (len > 1 && pgdata[len - 1] == '/')
-		len--;
-	if ((pgdata[0] == '/' || getcwd(here, sizeof(here)) != NULL) &&
-		cli_append(server->pgdata, sizeof(server->pgdata), "%s%s%.*s", here,
-				   pgdata[0] == '/' ? "" : "/", (int) len, pgdata))
-		return true;
-	cli_error("could not convert \"%s\" to an absolute path", pgdata);
-	return false;
+	if (!good)
+		cli_error("could not convert \"%s\" to an absolute path", pgdata);
+	free(absolute);
+	return good;
 }
 
 static bool

@@ -110,7 +110,6 @@ renew_command(const cli_server *server)
 	char	   *old;
 	char	   *options;
 	char	   *fresh;
-	int			len;
 	bool		needs_option;
 	bool		good;
 
@@ -135,12 +134,9 @@ renew_command(const cli_server *server)
 	}
 	if (server->bindir != NULL)
 		cli_find_program(server->bindir, "postgres", program);
-	len = access(program, X_OK) == 0 ? asprintf(&fresh, "%s%s\n", program, options) :
-		asprintf(&fresh, "%s\n", old);
+	fresh = access(program, X_OK) == 0 ? psprintf("%s%s\n", program, options) : psprintf("%s\n", old);
 	free(old);
-	if (len < 0)
-		return false;
-	good = cli_write_file(path, fresh, (size_t) len, 0600);
+	good = cli_write_file(path, fresh, strlen(fresh), 0600);
 	free(fresh);
 	return good;
 }

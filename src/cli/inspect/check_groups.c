@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "cli/maintenance/member.h"
+#include "core/base.h"
 
 #define MAP_ROUNDS		5
 #define MAP_PAUSE_MS	500
@@ -82,27 +83,22 @@ cli_groups_reference_tables(PGconn *query, const char *table)
 /* ---- connections ---- */
 
 /* Leaves out the options that only postgres_fdw knows. */
-static bool
-append_option(char conninfo[CLI_TEXT_MAX], const char *keyword, const char *value)
+static void
+append_option(PQExpBuffer conninfo, const char *keyword, const char *value)
 {
 	PQconninfoOption *known = PQconninfoParse("", NULL);
-	bool		is_known = false;
-	bool		good;
 
 	for (const PQconninfoOption *o = known; o != NULL && o->keyword != NULL; o++)
-		is_known = is_known || strcmp(o->keyword, keyword) == 0;
+		if (strcmp(o->keyword, keyword) == 0)
+		{
+			appendPQExpBuffer(conninfo, " %s=", keyword);
+			appendConnStrVal(conninfo, value);
+		}
 	PQconninfoFree(known);
-	if (!is_known)
-		return true;
-	good = cli_append(conninfo, CLI_TEXT_MAX, " %s='", keyword);
-	for (; good && *value != '\0'; value++)
-		good = cli_append(conninfo, CLI_TEXT_MAX, "%s%c",
-						  strchr("'\\", *value) != NULL ? "\\" : "", *value);
-	return good && cli_append(conninfo, CLI_TEXT_MAX, "'");
 }
 
 static bool
-read_conninfo(PGconn *query, const char *group, char conninfo[CLI_TEXT_MAX])
+read_conninfo(PGconn *query, const char *group, PQExpBuffer conninfo)
 {
 	PGresult   *options = cli_query(query, options_sql, 1, &group);
 	bool		good = PQntuples(options) > 0;
@@ -113,9 +109,10 @@ read_conninfo(PGconn *query, const char *group, char conninfo[CLI_TEXT_MAX])
 		cli_hint("Specify a superuser with -U, or run the check on a member of the group.");
 	}
 	for (int i = 0; good && i < PQntuples(options); i++)
-		if (!(good = append_option(conninfo, PQgetvalue(options, i, 0), PQgetvalue(options, i, 1))))
-			cli_error("the connection string of group %s is too long", group);
+		append_option(conninfo, PQgetvalue(options, i, 0), PQgetvalue(options, i, 1));
 	PQclear(options);
+	if (PQExpBufferBroken(conninfo))
+		mg_out_of_memory(0);
 	return good;
 }
 
@@ -131,15 +128,18 @@ find_usable_member(PGconn *query, const char *group)
 PGconn *
 cli_groups_connect(PGconn *query, const char *group)
 {
-	char		conninfo[CLI_TEXT_MAX] = "";
+	PQExpBuffer conninfo = createPQExpBuffer();
 	char		named[CLI_NAME_BYTES];
-	cli_target	target = {.conninfo = conninfo,.application = "mgreplctl check",.quiet = true,
-	.scope = CLI_AS_NAMED};
+	cli_target	target = {.application = "mgreplctl check",.quiet = true,.scope = CLI_AS_NAMED};
 	PGresult   *usable;
 	PGconn	   *conn = NULL;
 
 	if (!read_conninfo(query, group, conninfo))
+	{
+		destroyPQExpBuffer(conninfo);
 		return NULL;
+	}
+	target.conninfo = conninfo->data;
 	memcpy(named, cli_named_database, sizeof(named));
 	usable = find_usable_member(query, group);
 	if (PQntuples(usable) == 1)
@@ -153,6 +153,7 @@ cli_groups_connect(PGconn *query, const char *group)
 	if (conn == NULL)
 		conn = cli_connect(&target);
 	PQclear(usable);
+	destroyPQExpBuffer(conninfo);
 	memcpy(cli_named_database, named, sizeof(named));
 	if (conn == NULL)
 	{

@@ -109,31 +109,23 @@ static PGresult *
 query_checkpoints(PGconn *conn, const char *sql)
 {
 	PGresult   *databases = NULL;
-	PGresult   *result = NULL;
-	const char *separator = "";
-	char	   *array = NULL;
-	size_t		len;
-	FILE	   *text = open_memstream(&array, &len);
+	PGresult   *result;
+	StringInfoData array;
 
+	initStringInfo(&array);
 	if (may_read(conn, "mgrepl.stat_groups"))
 		databases = cli_exec(conn, "SELECT DISTINCT database FROM mgrepl.stat_groups ORDER BY 1");
-	for (int i = 0; text != NULL && i < PQntuples(databases); i++)
+	for (int i = 0; i < PQntuples(databases); i++)
 	{
 		PGresult   *row = read_checkpoint(conn, PQgetvalue(databases, i, 0));
 
 		if (PQntuples(row) == 1)
-		{
-			fprintf(text, "%s%s", separator, PQgetvalue(row, 0, 0));
-			separator = ",";
-		}
+			appendStringInfo(&array, "%s%s", array.len > 0 ? "," : "", PQgetvalue(row, 0, 0));
 		PQclear(row);
 	}
-	if (text == NULL || fclose(text) != 0)
-		cli_error("out of memory");
-	else
-		result = cli_query(conn, sql, 1, (const char *[]) {array});
+	result = cli_query(conn, sql, 1, (const char *[]) {array.data});
 	PQclear(databases);
-	free(array);
+	free(array.data);
 	return result;
 }
 

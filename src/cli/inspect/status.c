@@ -12,6 +12,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "fe_utils/mbprint.h"
+
 #include "cli/inspect/group_status.h"
 
 #define LOOK_MS				500
@@ -20,25 +22,36 @@
 
 /* ---- status ---- */
 
+/* Row -1 has the headings. */
+static const char *
+cell(const PGresult *rows, int row, int column)
+{
+	return row < 0 ? PQfname(rows, column) : PQgetvalue(rows, row, column);
+}
+
+static int
+width_of(const char *text)
+{
+	return pg_wcswidth(text, strlen(text), pg_char_to_encoding("UTF8"));
+}
+
+/* printQuery() has no format with this documented layout. */
 static void
 print_table(PGresult *rows)
 {
 	int			n = PQnfields(rows);
-	int			widths[16] = {0};
+	int		   *widths = pg_malloc0(n * sizeof(int));
 
-	for (int c = 0; c < n && c < 16; c++)
-	{
-		widths[c] = (int) strlen(PQfname(rows, c));
-		for (int r = 0; r < PQntuples(rows); r++)
-			if (PQgetlength(rows, r, c) > widths[c])
-				widths[c] = PQgetlength(rows, r, c);
-	}
+	for (int r = -1; r < PQntuples(rows); r++)
+		for (int c = 0; c < n; c++)
+			widths[c] = Max(widths[c], width_of(cell(rows, r, c)));
 	for (int r = -1; r < PQntuples(rows); r++)
 	{
-		for (int c = 0; c < n && c < 16; c++)
-			printf(c + 1 < n ? "%-*s  " : "%-*s", c + 1 < n ? widths[c] : 0, r < 0 ? PQfname(rows, c) : PQgetvalue(rows, r, c));
-		putchar('\n');
+		for (int c = 0; c < n - 1; c++)
+			printf("%s%*s", cell(rows, r, c), widths[c] - width_of(cell(rows, r, c)) + 2, "");
+		puts(cell(rows, r, n - 1));
 	}
+	free(widths);
 }
 
 /* Prints nothing if no node is known to archive. */

@@ -136,15 +136,10 @@ hba_rules_parse_setting(hba_rules *rules, char *value)
 char *
 hba_rules_format(const hba_rules *rules)
 {
-	size_t		size = 1;
-	char	   *value;
+	StringInfoData value;
 
+	initStringInfo(&value);
 	for (int i = 0; i < rules->n; i++)
-		size += strlen(SEPARATOR) + strlen(rules->list[i].text);
-	value = calloc(size, 1);
-	if (value == NULL)
-		cli_error("out of memory");
-	for (int i = 0; value != NULL && i < rules->n; i++)
-		(void) cli_append(value, size, "%s%s", i > 0 ? SEPARATOR : "", rules->list[i].text);
-	return value;
+		appendStringInfo(&value, "%s%s", i > 0 ? SEPARATOR : "", rules->list[i].text);
+	return value.data;
 }

@@ -411,11 +411,11 @@ restart_all(PGconn *entry)
 	char		holder[CLI_PATH_MAX];
 	PGresult   *nodes = cli_turn_holder(entry, holder) ?
 		cli_query(entry, order_sql, 1, (const char *[]) {holder}) : NULL;
-	PGconn	  **sessions = calloc((size_t) PQntuples(nodes) + 1, sizeof(PGconn *));
-	int			code = nodes && sessions ? check_all(entry, nodes, sessions) : CLI_FAILED;
+	PGconn	  **sessions = pg_malloc0(PQntuples(nodes) * sizeof(PGconn *));
+	int			code = nodes != NULL ? check_all(entry, nodes, sessions) : CLI_FAILED;
 	int			n_done = 0;
 
-	for (int i = 0; sessions != NULL && i < PQntuples(nodes); i++)
+	for (int i = 0; i < PQntuples(nodes); i++)
 	{
 		if (code == CLI_DONE && sessions[i] != NULL)
 		{

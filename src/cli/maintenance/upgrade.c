@@ -29,8 +29,8 @@
 #define PORT		"1"			/* only names a socket, and differs from the node's port */
 #define OLD_OPTIONS	"-c config_file=" CONF_AUTO_FILE
 #define exists(path)	(access(path, F_OK) == 0)
-#define work_path(name)	format_text(WORK_DIR "/%s", name)
-#define TABLESPACES(of)	format_text("pg_tblspc/*/PG_%d_*", (of).major)
+#define work_path(name)	psprintf(WORK_DIR "/%s", name)
+#define TABLESPACES(of)	psprintf("pg_tblspc/*/PG_%d_*", (of).major)
 #define ARGS(...)	((const char *const[]) {__VA_ARGS__, NULL})
 #define FLUSH		ARGS("sync", "-f", ".", "../pg_wal/")
 
@@ -156,21 +156,6 @@ static const char names_sql[] =
 
 /* ---- files and programs ---- */
 
-/* The result is never freed. */
-static char * __attribute__((format(printf, 1, 2)))
-format_text(const char *format,...)
-{
-	char	   *text;
-	va_list		args;
-	int			len;
-
-	va_start(args, format);
-	len = vasprintf(&text, format, args);
-	va_end(args);
-	MG_ASSERT(len >= 0);
-	return text;
-}
-
 static bool
 succeeded(bool good, const char *action, const char *path)
 {
@@ -237,7 +222,7 @@ run(const installation *version, const char *const *args)
 	mg_program	program = {.path = "env"};
 
 	cli_program_add(&program, ARGS("-C", WORK_DIR,
-		version != NULL ? format_text("%s/%s", version->bindir, args[0]) : args[0]));
+		version != NULL ? psprintf("%s/%s", version->bindir, args[0]) : args[0]));
 	cli_program_add(&program, args + 1);
 	mg_program_env(&program, "PGCTLTIMEOUT=%d", server.timeout_s);
 	if (cli_progress_run(&program, args[0], NULL, NULL, 0) == 0)
@@ -263,8 +248,8 @@ static bool
 each_database(PGconn *conn, const char *condition, bool (*visit) (PGconn *conn, const char *oid))
 {
 	PGresult   *list = conn == NULL || !run_script(conn, SESSION_SQL) ? NULL :
-		cli_query(conn, format_text("SELECT datname, oid FROM pg_database"
-									" WHERE datallowconn AND %s", condition), 0, NULL);
+		cli_query(conn, psprintf("SELECT datname, oid FROM pg_database"
+								 " WHERE datallowconn AND %s", condition), 0, NULL);
 	bool		good = list != NULL;
 
 	for (int i = 0; good && i < PQntuples(list); i++)
@@ -286,16 +271,16 @@ each_database(PGconn *conn, const char *condition, bool (*visit) (PGconn *conn, 
 static const char *
 private_options(const installation *version, const char *more)
 {
-	return format_text("-c hba_file=" HBA_FILE " -c max_worker_processes=0 -c autovacuum=off"
-						" -c max_logical_replication_workers=0 %s %s",
-						version->major >= 17 ? "-c event_triggers=off" : "", more);
+	return psprintf("-c hba_file=" HBA_FILE " -c max_worker_processes=0 -c autovacuum=off"
+					" -c max_logical_replication_workers=0 %s %s",
+					version->major >= 17 ? "-c event_triggers=off" : "", more);
 }
 
 static PGconn *
 start_private(const cli_server *which, const installation *version, const char *more)
 {
 	cli_target	target = {.conninfo = "template1",.user = state.user};
-	const char *options = format_text("-h '' -k %s -p " PORT " %s", sockets, more);
+	const char *options = psprintf("-h '' -k %s -p " PORT " %s", sockets, more);
 
 	if (run(version, ARGS("pg_ctl", "start", "-D", which == &server ? ".." : "new",
 						  "-l", "log", "-o", private_options(version, options))))
@@ -430,8 +415,8 @@ save_database(PGconn *conn, const char *oid)
 		cli_value(conn, "SELECT count(*) > 0 FROM pg_extension WHERE extname = 'mgrepl'", NULL,
 				  has_record, sizeof(has_record)) &&
 		(record = cli_query(conn, *has_record == 't' ? record_sql : "SELECT ''", 0, NULL)) &&
-		write_file(work_path(oid), format_text("%s %s UPDATE pg_event_trigger SET evtevent ="
-									 " substr(evtevent, 2)", capture, PQgetvalue(record, 0, 0)));
+		write_file(work_path(oid), psprintf("%s %s UPDATE pg_event_trigger SET evtevent ="
+											" substr(evtevent, 2)", capture, PQgetvalue(record, 0, 0)));
 
 	PQclear(record);
 	return good;
@@ -501,7 +486,7 @@ adopt_names(PGconn *conn, const char *oid)
 static bool
 follow_peer(PGconn *conn)
 {
-	PGresult   *row = cli_query(conn, peer_sql, 1, ARGS(format_text("^%d", state.to.major)));
+	PGresult   *row = cli_query(conn, peer_sql, 1, ARGS(psprintf("^%d", state.to.major)));
 	bool		good = row != NULL;
 
 	peer = NULL;
@@ -521,7 +506,7 @@ debian_directory(const installation *version, const char *name)
 {
 	const char *root = getenv("PG_CLUSTER_CONF_ROOT");
 
-	return format_text("%s/%d/%s", root != NULL ? root : "/etc/postgresql", version->major, name);
+	return psprintf("%s/%d/%s", root != NULL ? root : "/etc/postgresql", version->major, name);
 }
 
 static bool
@@ -529,7 +514,7 @@ check_debian(void)
 {
 	const char *next = debian_directory(&state.to, server.debian.name);
 	const char *parent = debian_directory(&state.to, "");
-	const char *bindir = format_text("/usr/lib/postgresql/%d/bin", state.to.major);
+	const char *bindir = psprintf("/usr/lib/postgresql/%d/bin", state.to.major);
 	char		real[PATH_MAX];
 
 	if (!exists(parent))
@@ -562,16 +547,16 @@ static bool
 rewrite_debian_file(const char *path)
 {
 	const char *name = server.debian.name;
-	const char *below = format_text("%s/", name);
+	const char *below = psprintf("%s/", name);
 	char	   *text = cli_read_file(path);
 	bool		good = text != NULL;
 
 	if (good &&
 		replace(text, debian_directory(&state.from, below), debian_directory(&state.to, below)) +
-		replace(text, format_text("\ncluster_name = '%d/%s'", state.from.major, name),
-				format_text("\ncluster_name = '%d/%s'", state.to.major, name)) +
-		replace(text, format_text("/%d-%s.pid", state.from.major, name),
-				format_text("/%d-%s.pid", state.to.major, name)) > 0)
+		replace(text, psprintf("\ncluster_name = '%d/%s'", state.from.major, name),
+				psprintf("\ncluster_name = '%d/%s'", state.to.major, name)) +
+		replace(text, psprintf("/%d-%s.pid", state.from.major, name),
+				psprintf("/%d-%s.pid", state.to.major, name)) > 0)
 		good = write_file(path, text);
 	free(text);
 	return good;
@@ -586,7 +571,7 @@ switch_debian(void)
 	(void) mkdir(debian_directory(&state.to, ""), 0755);
 	snprintf(server.debian.version, sizeof(server.debian.version), "%d", state.to.major);
 	cli_say("moving the configuration to \"%s\"; the data stays in \"%s\"", to, server.pgdata);
-	return each_file(format_text("%s/{,*/}*.conf", from), rewrite_debian_file) &&
+	return each_file(psprintf("%s/{,*/}*.conf", from), rewrite_debian_file) &&
 		rewrite_debian_file(CONF_AUTO_FILE) && move(from, to) &&
 		run(NULL, ARGS("sync", "-f", to));
 }
@@ -597,7 +582,7 @@ static bool
 read_new_version(installation *version)
 {
 	char		real[PATH_MAX];
-	mg_program	program = {.path = format_text("%s/postgres", new_bindir)};
+	mg_program	program = {.path = psprintf("%s/postgres", new_bindir)};
 
 	mg_program_add(&program, "-V");
 	if (mg_program_run(&program) == 0 && strstr(program.said, "(PostgreSQL)") != NULL &&
@@ -695,7 +680,7 @@ switch_files(void)
 static bool
 start(const installation *version)
 {
-	const char *command = format_text("%s/postgres%s\n", version->bindir, state.options);
+	const char *command = psprintf("%s/postgres%s\n", version->bindir, state.options);
 
 	server.bindir = version->bindir;
 	server.was_stopped = true;
@@ -844,7 +829,7 @@ run_upgrade(cli_target *target, const char *const *args)
 		return CLI_REFUSED;
 	}
 	if (state.log[0] != '\0')
-		server.log = format_text("%s", state.log);
+		server.log = psprintf("%s", state.log);
 	cli_catch_signals();
 	if (succeeded(mkdtemp(sockets) != NULL, "create", sockets) &&
 		(state.phase > LINKING ? stop_servers() : undo(target)))

@@ -68,8 +68,7 @@ write_label(PGconn *conn, const char *directory, char *label, size_t cap, const 
 	if (PQstatus(conn) == CONNECTION_OK &&
 		cli_value(conn, "SELECT mgrepl.gtid()", NULL, gtid, sizeof(gtid)))
 		(void) cli_append(label, cap, "END GTID: %s\n", gtid);
-	if (asprintf(&text, "%s%s", label, parts) < 0)
-		mg_out_of_memory(0);
+	text = psprintf("%s%s", label, parts);
 	good = snprintf(path, sizeof(path), "%s/" CLI_LABEL_FILE, directory) < (int) sizeof(path) &&
 		cli_write_file(path, text, strlen(text), 0600);
 	if (good)

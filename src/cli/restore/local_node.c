@@ -397,16 +397,10 @@ provide_key(const cli_restore *p, const cli_local_node *local)
 bool
 cli_local_node_release(const cli_restore *p, const cli_local_node *local)
 {
-	char	   *text;
-	bool		good;
+	char	   *text = psprintf("%smgrepl.cluster_address = ''\n", local->auto_conf);
+	bool		good = request_timeline(p, local) && provide_key(p, local) &&
+		discard_log(p, local) && cli_files_write(&p->node.server, CONF_AUTO_FILE, text);
 
-	if (asprintf(&text, "%smgrepl.cluster_address = ''\n", local->auto_conf) < 0)
-	{
-		cli_error("out of memory");
-		return false;
-	}
-	good = request_timeline(p, local) && provide_key(p, local) && discard_log(p, local) &&
-		cli_files_write(&p->node.server, CONF_AUTO_FILE, text);
 	free(text);
 	return good;
 }

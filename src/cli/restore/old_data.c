@@ -72,14 +72,11 @@ static bool
 sync_directory(const cli_server *server, const char *directory)
 {
 	char		path[CLI_PATH_MAX];
-	int			fd = open(cli_server_path(server, directory, path), O_RDONLY | O_CLOEXEC);
-	bool		good = fd >= 0 && fsync(fd) == 0;
 
-	if (!good)
-		cli_error("could not fsync directory \"%s\": %s", path, strerror(errno));
-	if (fd >= 0)
-		close(fd);
-	return good;
+	if (cli_sync_directory(cli_server_path(server, directory, path)))
+		return true;
+	cli_error("could not fsync directory \"%s\": %m", path);
+	return false;
 }
 
 /* An absent entry counts as moved. */
