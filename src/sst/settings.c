@@ -35,7 +35,9 @@ mg_entry_value(const char *entry)
 PGresult *
 mg_donor_settings(PGconn *conn, mg_trouble *trouble)
 {
-	return mg_donor_query(conn, SETTINGS_SQL, NULL, "See the donor's server log.", trouble);
+	return mg_donor_query(conn, SETTINGS_SQL, NULL,
+						  "See the donor's server log. After an upgrade, run "
+						  "ALTER EXTENSION mgrepl UPDATE there.", trouble);
 }
 
 mg_donor_setting

@@ -298,6 +298,7 @@ mgrepl_ddl_run(const char *sql)
 	ListCell   *lc;
 
 	mgrepl_digest_expects_difference = false;
+	mgrepl_digest_skips_result = false;
 	foreach(lc, pg_parse_query(sql))
 	{
 		RawStmt    *raw = lfirst_node(RawStmt, lc);
@@ -312,7 +313,7 @@ mgrepl_ddl_run(const char *sql)
 		if (IsA(raw->stmt, ExplainStmt))
 			raw->stmt = ((ExplainStmt *) raw->stmt)->query;
 		if (mgrepl_ddl_replace_outdated_version(raw->stmt))
-			mgrepl_digest_expects_difference = true;
+			mgrepl_digest_skips_result = true;
 
 		while ((error = mgrepl_ddl_try_once(raw, sql)) != NULL)
 		{

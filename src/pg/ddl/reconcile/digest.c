@@ -60,6 +60,7 @@
 #define FIRST_ROOM		256		/* of MgTouched.objects */
 
 bool		mgrepl_digest_expects_difference = false;
+bool		mgrepl_digest_skips_result = false;
 
 /* Of the innermost statement that runs; NULL: none. */
 static MgTouched *touched = NULL;
@@ -390,13 +391,14 @@ void
 mgrepl_digest_compare(const mg_reader *r)
 {
 	bool		is_nested = has_result && mgrepl_result_is_nested(result);
-	bool		is_compared = has_result && !is_nested;
+	bool		is_compared = has_result && !is_nested && !mgrepl_digest_skips_result;
 	bool		must_agree = mgrepl_is_damaged() && !mgrepl_digest_expects_difference;
 	ErrorData  *error;
 
 	is_by_result = has_result;
 	has_result = false;
 	mgrepl_digest_expects_difference = false;
+	mgrepl_digest_skips_result = false;
 
 	/* No statement has run here if the origin's has done nothing. */
 	mgrepl_digest_begin_applied();

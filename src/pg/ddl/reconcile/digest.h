@@ -54,4 +54,7 @@ extern void mgrepl_digest_compare(const mg_reader *r);
 /* Applier: a remedy has left the last statement's index invalid.  No node leaves for that. */
 extern bool mgrepl_digest_expects_difference;
 
+/* Applier: the last statement was deliberately changed, so its result is not compared. */
+extern bool mgrepl_digest_skips_result;
+
 #endif							/* MGREPL_DDL_RECONCILE_DIGEST_H */

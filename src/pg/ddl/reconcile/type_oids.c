@@ -268,11 +268,15 @@ mgrepl_type_oids_capture(void)
 	capture_relations();
 }
 
-/* The digest decides about an object that is missing, or that this node had on its own. */
+/*
+ * The digest decides about an object that is missing, or that this node had on its own.  Nodes can
+ * update mgrepl from different versions, so its objects need not have been created together.
+ */
 static bool
-differs(Oid here, Oid there)
+differs(const char *schema, Oid here, Oid there)
 {
-	return here != there && here - MG_TYPE_OIDS_FIRST < MG_TYPE_OIDS_COUNT;
+	return here != there && here - MG_TYPE_OIDS_FIRST < MG_TYPE_OIDS_COUNT &&
+		strcmp(schema, OWN_EXTENSION) != 0;
 }
 
 /* At the writeset's seqno, an error would remove the node. */
@@ -316,7 +320,7 @@ mgrepl_type_oids_compare(mg_reader *r)
 							   ObjectIdGetDatum(get_namespace_oid(schema, true)));
 		if (is_array)
 			here = get_array_type(here);
-		if (differs(here, there))
+		if (differs(schema, here, there))
 		{
 			report_difference("type", format_type_extended(here, -1, FORMAT_TYPE_FORCE_QUALIFY),
 							  here, there);
@@ -342,7 +346,7 @@ mgrepl_relation_oids_compare(mg_reader *r)
 					(errcode(ERRCODE_DATA_CORRUPTED),
 					 errmsg("could not decode list of relation OIDs")));
 		here = get_relname_relid(name, get_namespace_oid(schema, true));
-		if (differs(here, there))
+		if (differs(schema, here, there))
 		{
 			report_difference("relation", quote_qualified_identifier(schema, name), here, there);
 			return;
