@@ -148,18 +148,24 @@ SELECT concat_ws(' ', relname, pg_get_viewdef(c.oid), reloptions,
                        WHERE attrelid = c.oid ORDER BY attnum))
 FROM pg_class c WHERE relnamespace = 'mgrepl'::regnamespace
 SQL
+my $new_objects;
 
 # A test: the extension on that node has exactly the objects of a new installation.
 sub same_objects_as_new
 {
 	my ($c, $i) = @_;
 	my $sql = "SELECT replace(line, E'\\n', ' ') FROM ($objects) o (line)";
-	my $fresh = MgCluster->lone_server;
 	my %balance;
 
+	if (!defined $new_objects)
+	{
+		my $fresh = MgCluster->lone_server(name => 'fresh');
+
+		$new_objects = $fresh->sql(1, $sql);
+		$fresh->node(1)->stop;
+	}
 	$balance{$_}++ for split /\n/x, $c->sql($i, $sql);
-	$balance{$_}-- for split /\n/x, $fresh->sql(1, $sql);
-	$fresh->node(1)->stop;
+	$balance{$_}-- for split /\n/x, $new_objects;
 	cmp_ok(scalar keys %balance, '>', 50, 'the objects of the extension are listed');
 	my @differ = map { ($balance{$_} > 0 ? 'updated' : 'new') . " only: $_" }
 	  grep { $balance{$_} } sort keys %balance;

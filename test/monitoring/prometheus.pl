@@ -33,7 +33,7 @@ my $c = MgHttp::cluster(nodes => 3, mode => 'transparent', calm => 1, setup => '
 my $rig = MgGroups->new(groups => 1, add => 0, calm => 1);
 $c->sql(1, "SELECT mgrepl.add_group('a', '" . $rig->conninfo('a') . "')");
 $c->sql(1, q{SELECT pg_create_physical_replication_slot('standby', true)});
-my $metrics = MgHttp::get(1, '/metrics?legacy=off')->{content};
+my $metrics = MgHttp::get(1, '/metrics')->{content};
 promtool_ok('the metrics pass promtool', $metrics, 'check', 'metrics');
 
 my $dir = PostgreSQL::Test::Utils::tempdir;
@@ -44,7 +44,6 @@ global: {scrape_interval: 1s, evaluation_interval: 1s}
 rule_files: ['$examples/prometheus-alerts.yml']
 scrape_configs:
   - job_name: mgrepl
-    params: {legacy: ['off']}
     static_configs: [{targets: [$targets]}]
 YAML
 my $prometheus = IPC::Run::start(

@@ -1,5 +1,4 @@
-# Hashes, check and repair query a table as its owner, and need only the caller's privileges.  That
-# holds for the SQL objects of release 1.6, too.
+# Hashes, check and repair query a table as its owner, and need only the caller's privileges.
 
 use strict;
 use warnings;
@@ -140,39 +139,19 @@ my $own = q{CREATE FUNCTION pg_temp.table_hash(regclass) RETURNS text LANGUAGE s
 	SET work_mem = '1MB' AS $$ SELECT 'own' $$; SELECT pg_temp.table_hash('flat')};
 is($c->sql(1, $own), 'own', 'an application\'s function of the same name keeps its body');
 
-# ---- all databases, with the SQL objects of this release and of 1.6 ----
+# ---- all databases ----
 
-sub compares_and_repairs
-{
-	my ($version) = @_;
-
-	$c->settle;
-	is($c->sql(1, "SET ROLE $_; SELECT string_agg(hash, ' ') FROM mgrepl.database_hash()
-		WHERE table_name ~ '^closed'"), "$hash $hash", "$version: database_hash() as $_")
-	  for $MgCluster::superuser, 'reader';
-	is(check(qw(-U reader closed.t), 'closed.t in shop'), '0 ', "$version: a reader's check");
-	$_->sql(3, "$setup SET mgrepl.replicate = off; UPDATE closed.t SET id = 9 WHERE id = 1")
-	  for $c, $shop;
-	is(check(), '6 ', "$version: check finds differences");
-	is(check('--repair'), '0 ', "$version: ... and repairs them");
-	is($_->sql(3, "$setup SELECT sum(id) FROM closed.t"), 6, '... in ' . $_->sql(3,
-		'SELECT current_database()')) for $c, $shop;
-	return;
-}
-
-compares_and_repairs('current');
-
-# The definitions come from the released script, which no server has to run for that.
-my $released = PostgreSQL::Test::Utils::slurp_file(
-	(PostgreSQL::Test::Utils::run_command([qw(pg_config --sharedir)]))[0]
-	  . '/extension/mgrepl--1.6.sql');
-my @old = map { $released =~ /^CREATE\ (FUNCTION\ mgrepl\.$_\(.*?^\$\$;)/msx }
-  qw(path_of table_hash temporary_functions check_source check_rows repair_read repair_remove
-  repair_add);
-is(scalar @old, 8, 'the functions of 1.6 were found');
-$c->sql($_, join "\n", 'SET mgrepl.replicate = off;', map { "CREATE OR REPLACE $_" } @old)
-  for $c->all;
-compares_and_repairs('1.6');
+$c->settle;
+is($c->sql(1, "SET ROLE $_; SELECT string_agg(hash, ' ') FROM mgrepl.database_hash()
+	WHERE table_name ~ '^closed'"), "$hash $hash", "database_hash() as $_")
+  for $MgCluster::superuser, 'reader';
+is(check(qw(-U reader closed.t), 'closed.t in shop'), '0 ', "a reader's check");
+$_->sql(3, "$setup SET mgrepl.replicate = off; UPDATE closed.t SET id = 9 WHERE id = 1")
+  for $c, $shop;
+is(check(), '6 ', 'check finds differences');
+is(check('--repair'), '0 ', '... and repairs them');
+is($_->sql(3, "$setup SELECT sum(id) FROM closed.t"), 6, '... in ' . $_->sql(3,
+	'SELECT current_database()')) for $c, $shop;
 
 # The final comparison of the nodes reads the tables with a superuser's own statements.
 $_->sql(1, 'DROP FUNCTION guard CASCADE') for $c, $shop;

@@ -40,8 +40,6 @@ $app->refuses(1, "$rsu ALTER TABLE t ADD x int", '55000', qr/needs the extension
 like($app->try(1, "SET mgrepl.replicate = off; BEGIN; $_; ROLLBACK")->{err},
 	qr/WARNING.*not recorded/, "a local change without it: $_")
   for 'DELETE FROM t', 'CREATE INDEX ON t (v)';
-$app->refuses(1, q{CREATE EXTENSION mgrepl VERSION '1.3'}, '0A000', qr/only in the main/,
-	'an old version');
 $app->sql(1, 'SET ROLE dba; CREATE EXTENSION mgrepl; ALTER EXTENSION mgrepl UPDATE');
 is($app->sql(2, q{SELECT extowner FROM pg_extension WHERE extname = 'mgrepl'}), 10,
 	'CREATE EXTENSION reaches the other node');

@@ -33,16 +33,9 @@ is(MgHttp::client()->post('http://127.0.0.1:' . MgHttp::port(1))->{headers}{allo
 # ---- metric names ----
 $c->sql(1, 'INSERT INTO t VALUES (0)');
 my %all = MgHttp::get(1, '/metrics')->{content} =~ /^(mgrepl_\S+) (\S+)$/mg;
-my %new = MgHttp::get(1, '/metrics?legacy=off')->{content} =~ /^(mgrepl_\S+) (\S+)$/mg;
-my @old = sort grep { !exists $new{$_} } keys %all;
-is_deeply(\@old, [ sort grep { /_[mu]s(_total|\{|$)/ } keys %all ],
-	'legacy=off omits exactly the names in milliseconds and microseconds');
-is_deeply([ grep { !exists $new{s/_[mu]s(?=_total|\{|$)/_seconds/r} } @old ],
-	[], 'each of them has a successor');
-cmp_ok($all{mgrepl_time_order_us_total}, '>', 0, 'the old names are exported by default');
-is($all{mgrepl_time_order_seconds_total}, sprintf('%.6f', $all{mgrepl_time_order_us_total} / 1e6),
-	'the successor has the same value in seconds');
-is(MgHttp::get(1, '/metrics?legacy=perhaps')->{status}, 400, 'an invalid parameter is refused');
+is_deeply([ grep { /_[mu]s(_total|\{|$)/ } keys %all ], [], 'no time has another unit than seconds');
+like($all{mgrepl_time_order_seconds_total}, qr/^(?!0\.0+$)\d+\.\d{6}$/, '... with six decimals');
+is(MgHttp::get(1, '/metrics?legacy=off')->{status}, 200, 'a parameter is ignored');
 
 # ---- PgBouncer makes its first connection during an outage ----
 my $dir = PostgreSQL::Test::Utils::tempdir;

@@ -122,10 +122,9 @@ sub total { my ($name) = @_; return sum map { $cluster->status($_, $name) } $clu
 
 sub check_shortcuts
 {
-	# The counter of writes by key exists only for programs that read it.  Excess rows can cause an
-	# error that one server does not have, so test 740 covers them.
+	# Excess rows can cause an error that one server does not have, so test 740 covers them.
 	my @names = split /\n/, $cluster->sql(1, q{SELECT name FROM mgrepl.status
-		WHERE name ~ '^shortcut_' AND name NOT IN ('shortcut_write_by_key', 'shortcut_excess_rows')});
+		WHERE name ~ '^shortcut_' AND name <> 'shortcut_excess_rows'});
 
 	ok(@names > 0, 'the shortcuts have counters');
 	push @names, 'wal_writer_deferrals' if $cluster->sql(1, 'SHOW server_version_num') < 170_000;

@@ -10,7 +10,7 @@ use MgRelease;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-MgLogs::expect(qr/you don't own a lock/);
+MgLogs::expect(qr/you don't own a lock/, qr/32 is outside the valid range/);
 
 my $release = MgRelease->new('1.0');
 my $c = $release->cluster(nodes => 3, conf => "mgrepl.appliers = 32\nmax_worker_processes = 48\n");
@@ -126,7 +126,7 @@ for my $i ($c->all)
 }
 like(MgCluster::tool('', 'log', $c->node(2)->data_dir . '/pgsql_tmp.mgrepl')->{out},
 	qr/public\.keyless:\ INSERT\ 4.*keeper:\ TRUNCATE\ emptied/sx, 'mgreplctl log reads them');
-is($c->sql(1, 'SHOW mgrepl.appliers'), 28, 'a number of appliers that 1.0 allowed is reduced');
+cmp_ok($c->sql(1, 'SHOW mgrepl.appliers'), '<=', 16, 'an invalid number of appliers is ignored');
 
 is($c->sql(1, 'INSERT INTO numbered DEFAULT VALUES RETURNING id'),
 	101, 'a sequence continues from the highest position of all nodes');

@@ -1,6 +1,5 @@
 # A cluster of release 1.2 is upgraded with a full stop and then replicates further databases.
-# Release 1.2 does not run with such data.  The update to 1.7 comes last, because its formats
-# replace those for further databases.
+# Release 1.2 does not run with such data.
 
 use strict;
 use warnings;
@@ -9,7 +8,6 @@ use MgNetns;
 use MgCluster;
 use MgRelease;
 use MgRoaming;
-use PostgreSQL::Test::Utils;
 use Test::More;
 
 MgLogs::expect(qr/changes to database .* are not replicated/, qr/mgrepl: snapshot:/);
@@ -27,14 +25,6 @@ sub add_database
 	return MgCluster::tool('', 'add-database', '-d', $c->node($i)->connstr('postgres'), 'crm');
 }
 
-# The formats of the writesets in the log of node 1
-sub formats
-{
-	my @segments = glob $c->node(1)->data_dir . '/pgsql_tmp.mgrepl/*.seg';
-	my %found = map { ord($_) => 1 } map { slurp_file($_) =~ /MGWS(.)\0/gsx } @segments;
-	return join ',', sort keys %found;
-}
-
 sub all_write
 {
 	my ($database, $expected, $name) = @_;
@@ -50,18 +40,16 @@ $c->kill_node($c->all);
 $c->node($_)->append_conf('postgresql.conf', "mgrepl.databases = '*'\n") for $c->all;
 MgRelease::upgrade($c, $c->all);
 $c->wait_synced($_) for $c->all;
-$c->sql($_, q{ALTER EXTENSION mgrepl UPDATE TO '1.6'}) for $c->all;
+$c->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for $c->all;
+MgRelease::same_objects_as_new($c, 1);
 my $clients = MgRoaming->start($c, clients => 2);
 in(2, 'crm', q{INSERT INTO t VALUES ('late')});
-MgCluster::wait_for('a writeset', \&formats);
-is(formats(), '1', 'the main database keeps its format');
 
 $c->sql(1, 'CREATE DATABASE second');
 $c->settle;
 in(2, 'second', 'CREATE TABLE t (v text PRIMARY KEY)');
 $c->settle;
 all_write('second', 'n1,n2,n3', 'a new database');
-is(formats(), '1,2', '... uses the new format');
 
 my $added = add_database(2);
 is($added->{exit}, 0, 'the existing database is added') or diag($added->{err});
@@ -70,12 +58,12 @@ all_write('crm', 'from 2,late,n1,n2,n3', 'the contents of node 2 win');
 $clients->goes_on('afterwards');
 $clients->stop($c->all);
 
-# ---- the previous release finds data format 3 ----
+# ---- release 1.2 finds a later data format ----
 $c->node(3)->stop;
 $previous->start($c, 3);
 $c->wait_sql(3, q{SELECT value ~ '^this node is halted' FROM mgrepl.status
 	WHERE name = 'node_state_reason'}, 't');
-like($c->status(3, 'node_state_reason'), qr/the database has format 3/, 'release 1.2 halts');
+like($c->status(3, 'node_state_reason'), qr/ format /, 'release 1.2 halts');
 is($c->try(3, 'INSERT INTO roamed VALUES (0, 0)')->{sqlstate}, '57P03', '... and rejects writes');
 like($c->try(3, "\\c second\nINSERT INTO t VALUES ('old')")->{err}, qr/ERROR/,
 	'... also of rows in another database');
@@ -85,15 +73,5 @@ MgRelease::upgrade($c, 3);
 $c->wait_synced(3);
 $c->settle;
 all_write('second', 'n1,n2,n3', 'the node returns with the current release');
-
-# ---- the formats of 1.7 ----
-$c->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for $c->all;
-is($c->sql($_, q{SELECT roname FROM pg_replication_origin WHERE roname ^@ 'mgrepl_format_'}),
-	'mgrepl_format_4', "the update replaces the data format of node $_") for $c->all;
-MgCluster::wait_for('a writeset of version 3',
-	sub { in(1, 'second', 'UPDATE t SET v = v'); formats() =~ /3/ });
-in(1, 'second', 'DELETE FROM t');
-$c->settle;
-all_write('second', 'n1,n2,n3', 'a further database after the completed upgrade');
 
 done_testing();

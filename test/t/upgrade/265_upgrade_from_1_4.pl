@@ -1,5 +1,5 @@
-# Members of release 1.4 and of the current one refuse each other.  After a crash of all nodes, the
-# current build applies the net effects that 1.4 has logged, from a node's own log and by IST.
+# After a crash of all nodes, the current build applies the net effects that 1.4 has logged, from a
+# node's own log and by IST.  The log also creates the extension in a version that has no script.
 
 use strict;
 use warnings;
@@ -17,25 +17,16 @@ CREATE ROLE watcher;
 GRANT EXECUTE ON FUNCTION mgrepl.mark(text) TO watcher;
 CREATE DATABASE shop;
 \c shop
-CREATE EXTENSION mgrepl;
 CREATE TABLE job (id int PRIMARY KEY, item int UNIQUE);
 CREATE TABLE orders (id serial PRIMARY KEY)});
 my $shop = $c->in('shop');
 is($c->status(1, 'version'), '1.4', 'the cluster runs release 1.4');
 
 $shop->sql($_, 'INSERT INTO orders DEFAULT VALUES') for $c->all;
-is(MgCluster::tool('', @$_, 'n2', '-d', $c->node(2)->connstr('postgres'))->{exit}, 0,
-	"the new mgreplctl can $_->[0] a node") for [qw(drain --force --timeout=0)], ['undrain'];
-
-# ---- a new node among old members ----
-$c->node(2)->stop;
-MgRelease::upgrade($c, 2);
-ok($c->wait_sql(2, q{SELECT value ~ 'a member runs a release of mgrepl before 1.6'
-	FROM mgrepl.status WHERE name = 'node_state_reason'}, 't'), 'a new node says why it stays out');
-is($shop->try(2, 'INSERT INTO job VALUES (0)')->{sqlstate}, '57P03', 'it rejects writes');
 $c->node(2)->stop;
 
 # ---- a full stop: node 3 has not applied the last transaction, and node 2 lacks all ----
+$shop->sql(1, 'CREATE EXTENSION mgrepl');
 $shop->sql(1, q{INSERT INTO job VALUES (1, 1), (2, 2);
 	BEGIN; INSERT INTO job VALUES (3, 3), (4, 4); DELETE FROM job WHERE id = 3;
 	UPDATE job SET item = 3 WHERE id = 4; PREPARE TRANSACTION 'old'});
@@ -45,12 +36,6 @@ $shop->sql(1, 'BEGIN; UPDATE job SET item = -item; UPDATE job SET item = 3 + ite
 $c->kill_node(1, 3);
 MgRelease::upgrade($c, 1, 3);
 $c->wait_synced($_) for 1, 3;
-
-$old->start($c, 2);
-ok($c->wait_log(2, qr/the joining node runs a release of mgrepl before 1\.6/),
-	'an old node is told why it is refused');
-is($c->sql(1, 'SELECT count(*) FROM mgrepl.members'), 2, 'it is no member');
-$c->node(2)->stop;
 MgRelease::upgrade($c, 2);
 MgRelease::wait_for_all($c);
 $shop->sql(2, q{COMMIT PREPARED 'old'});
@@ -58,6 +43,9 @@ is($shop->sql($_, 'TABLE job ORDER BY id'), "1|2\n2|1\n4|3", "node $_ has the ne
   for $c->all;
 $shop->sql($_, 'INSERT INTO orders DEFAULT VALUES') for $c->all;
 is($shop->sql(1, 'SELECT count(*) FROM orders'), 6, 'a sequence continues on all nodes');
+my $version = q{SELECT extversion FROM pg_extension WHERE extname = 'mgrepl'};
+is(join(' ', map { $shop->sql($_, $version) } $c->all), '1.4 1.7 1.4',
+	'the node that was absent has created the oldest version that it can');
 
 # ---- the extension and the quorum rule, under load ----
 my $clients = MgRoaming->start($c, clients => 2);
@@ -85,9 +73,10 @@ is($c->sql(1, q{SELECT count(*) FROM pg_init_privs WHERE initprivs::text ~ 'watc
 	0, 'and pg_dump does not take it for a default');
 $c->sql($_, 'SET mgrepl.replicate = off; REVOKE ALL ON FUNCTION mgrepl.mark(text) FROM watcher')
   for $c->all;
-is($shop->sql(2, q{SELECT extversion FROM pg_extension WHERE extname = 'mgrepl'}),
-	$c->status(2, 'version'), 'the update of a further database is replicated');
+is($shop->sql($_, $version), $c->status(2, 'version'), "the update has reached node $_")
+  for $c->all;
 is($c->sql(1, 'SELECT count(*) FROM mgrepl.drift'), 0, 'the nodes agree');
 MgRelease::same_objects_as_new($c, 1);
+MgRelease::same_objects_as_new($shop, 2);
 
 done_testing();

@@ -1,5 +1,5 @@
-# Members of release 1.5 and of the current one refuse each other, also as voters.  After a crash of
-# all nodes, the current build applies what 1.5 has logged, from a node's own log and by IST.
+# After a crash of all nodes, the current build applies what 1.5 has logged, from a node's own log
+# and by IST.
 
 use strict;
 use warnings;
@@ -22,21 +22,6 @@ is($c->status(1, 'version'), '1.5', 'the cluster runs release 1.5');
 is($c->status(1, 'quorum'), 'voters', 'its members keep their votes');
 $shop->sql($_, 'INSERT INTO orders DEFAULT VALUES') for $c->all;
 
-# ---- a new node among old members: one that is still a member, and one that has left ----
-for my $stop ('immediate', 'fast')
-{
-	$c->node(2)->stop($stop);
-	MgRelease::upgrade($c, 2);
-	ok($c->wait_sql(2, q{SELECT value ~ 'a member runs a release of mgrepl before 1.6'
-		FROM mgrepl.status WHERE name = 'node_state_reason'}, 't'), "$stop: a new node says why");
-	is($shop->try(2, 'INSERT INTO job VALUES (0)')->{sqlstate}, '57P03', 'it rejects writes');
-	$shop->sql(1, 'INSERT INTO orders DEFAULT VALUES');
-	$c->node(2)->stop;
-	$old->start($c, 2);
-	MgRelease::wait_for_all($c);
-}
-is($shop->sql(2, 'SELECT count(*) FROM orders'), 5, 'it returns with its old release');
-
 # ---- a full stop: node 3 has not applied the last transaction, and node 2 lacks all ----
 $c->node(2)->stop;
 $shop->sql(1, q{INSERT INTO job VALUES (1, 1), (2, 2);
@@ -49,12 +34,6 @@ $shop->sql(1, 'BEGIN; UPDATE job SET item = -item; UPDATE job SET item = 3 + ite
 $c->kill_node(1, 3);
 MgRelease::upgrade($c, 1, 3);
 $c->wait_synced($_) for 1, 3;
-
-$old->start($c, 2);
-ok($c->wait_log(1, qr/frame from node "n2" refused: it runs a release of mgrepl before 1\.6/),
-	'the members log why an old voter is refused');
-is($c->sql(1, 'SELECT count(*) FROM mgrepl.members'), 2, 'it is no member');
-$c->node(2)->stop;
 MgRelease::upgrade($c, 2);
 MgRelease::wait_for_all($c);
 
@@ -64,7 +43,7 @@ is($shop->try(3, 'SET lock_timeout = 200; CREATE INDEX ON job (item)')->{sqlstat
 $shop->sql(2, q{COMMIT PREPARED 'old'});
 is($shop->sql($_, 'TABLE job ORDER BY id'), "1|2\n2|1\n4|3", "node $_ has all changes") for $c->all;
 $shop->sql($_, 'INSERT INTO orders DEFAULT VALUES') for $c->all;
-is($shop->sql(2, 'SELECT count(placed) FROM orders'), 8, 'a sequence continues on all nodes');
+is($shop->sql(2, 'SELECT count(placed) FROM orders'), 6, 'a sequence continues on all nodes');
 
 $c->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for $c->all;
 $shop->sql(1, 'ALTER EXTENSION mgrepl UPDATE');

@@ -1,5 +1,5 @@
 # Outside the main database, the extension cannot get the current version while a member runs
-# release 1.6.  Row locks and the list of sessions work with both releases.
+# release 1.7.  That member can still create it, and update it to its own version.
 
 use strict;
 use warnings;
@@ -9,7 +9,7 @@ use MgCluster;
 use MgRelease;
 use Test::More;
 
-my $c = MgRelease->new('1.6')->cluster(nodes => 2, mode => 'transparent');
+my $c = MgRelease->new('1.7')->cluster(nodes => 2, mode => 'transparent');
 my $app = $c->in('app');
 
 sub upgrade
@@ -20,39 +20,26 @@ sub upgrade
 	return MgRelease::wait_for_all($c);
 }
 
-# Each node locks enough rows to keep the table.
-sub row_locks_work
-{
-	my ($leader) = @_;
-	is($c->leader(1), $leader, "node $leader leads");
-	for my $i (1, 2)
-	{
-		my $holder = $c->session($i);
-		$holder->run('BEGIN; SELECT FROM t FOR UPDATE');
-		$c->refuses(3 - $i, 'SELECT FROM t WHERE id = 300 FOR UPDATE NOWAIT',
-			'55P03', qr/could not obtain lock/, "... and the row locks of node $i hold", no_hint => 1);
-		$holder->quit;
-	}
-	return;
-}
-
 $c->sql(1, 'CREATE DATABASE app');
-$c->sql(1, 'CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 300)');
+$c->settle;
+$app->sql(1, q{CREATE EXTENSION mgrepl VERSION '1.6'});
 upgrade(1);
-row_locks_work(2);
 
 # Node 2 now sees the new scripts but runs the old library, as after the upgrade of a package.
 $c->node(2)->stop;
 $c->node(2)->start;
 MgRelease::wait_for_all($c);
-is($c->status(2, 'version'), '1.6', 'node 2 runs release 1.6');
-row_locks_work(1);
+is($c->status(2, 'version'), '1.7', 'node 2 runs release 1.7');
+$app->sql(2, q{ALTER EXTENSION mgrepl UPDATE TO '1.7'});
+is($app->sql(1, q{SELECT extversion FROM pg_extension WHERE extname = 'mgrepl'}),
+	'1.7', 'its update of an outdated extension is applied');
+$app->sql(2, 'DROP EXTENSION mgrepl');
 $app->refuses(1, 'CREATE EXTENSION mgrepl', '0A000', qr/not available on node "n2"/,
 	'CREATE EXTENSION is refused');
-$app->sql(1, q{CREATE EXTENSION mgrepl VERSION '1.6'});
+$app->sql(1, q{CREATE EXTENSION mgrepl VERSION '1.7'});
 $app->refuses(1, 'ALTER EXTENSION mgrepl UPDATE', '0A000', qr/not available on node "n2"/,
 	'and so is an update');
-$app->sql(2, q{DROP EXTENSION mgrepl; CREATE EXTENSION mgrepl VERSION '1.6'});
+$app->sql(2, q{DROP EXTENSION mgrepl; CREATE EXTENSION mgrepl VERSION '1.7'});
 is($app->sql($_, 'SELECT count(DISTINCT node) FROM mgrepl.sessions'), 2,
 	"node $_ lists the sessions of both releases") for $c->all;
 
