@@ -134,7 +134,8 @@ renew_command(const cli_server *server)
 	}
 	if (server->bindir != NULL)
 		cli_find_program(server->bindir, "postgres", program);
-	fresh = access(program, X_OK) == 0 ? psprintf("%s%s\n", program, options) : psprintf("%s\n", old);
+	fresh = access(program, X_OK) == 0 ? psprintf("%s%s\n", program, options) :
+		psprintf("%s\n", old);
 	free(old);
 	good = cli_write_file(path, fresh, strlen(fresh), 0600);
 	free(fresh);

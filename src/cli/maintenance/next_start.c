@@ -23,7 +23,8 @@ cli_next_start_check_files(PGconn *conn)
 		" FROM pg_file_settings f WHERE NOT EXISTS (SELECT FROM pg_settings s"
 		" WHERE s.name = lower(f.name) AND pending_restart) AND sourcefile IS NOT NULL"
 		" AND NOT coalesce(f.name ~* '^mgrepl[.]' AND NOT EXISTS (SELECT FROM pg_settings s"
-		" WHERE s.name = lower(f.name) AND (vartype <> 'integer' OR f.setting !~ '^[0-9]+$')), false)"
+		" WHERE s.name = lower(f.name)"
+		" AND (vartype <> 'integer' OR f.setting !~ '^[0-9]+$')), false)"
 		" UNION ALL SELECT coalesce(to_jsonb(r) ->> 'file_name', current_setting('hba_file')),"
 		" line_number, error FROM pg_hba_file_rules r WHERE type IS NULL) x (f, n, e)"
 		" WHERE e IS NOT NULL";

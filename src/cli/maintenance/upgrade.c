@@ -416,7 +416,8 @@ save_database(PGconn *conn, const char *oid)
 				  has_record, sizeof(has_record)) &&
 		(record = cli_query(conn, *has_record == 't' ? record_sql : "SELECT ''", 0, NULL)) &&
 		write_file(work_path(oid), psprintf("%s %s UPDATE pg_event_trigger SET evtevent ="
-											" substr(evtevent, 2)", capture, PQgetvalue(record, 0, 0)));
+											" substr(evtevent, 2)", capture,
+											PQgetvalue(record, 0, 0)));
 
 	PQclear(record);
 	return good;

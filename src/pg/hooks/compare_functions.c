@@ -32,7 +32,8 @@ typedef struct Redirection
 static const Redirection redirections[] = {
 	{"path_of", mgrepl_path_of, TEXTOID, false, 1, {REGCLASSOID}},
 	{"table_hash", mgrepl_table_hash, TEXTOID, false, 1, {REGCLASSOID}},
-	{"check_rows", mgrepl_check_rows, JSONBOID, false, 4, {REGCLASSOID, INT4OID, JSONBOID, JSONBOID}},
+	{"check_rows", mgrepl_check_rows, JSONBOID, false, 4,
+	{REGCLASSOID, INT4OID, JSONBOID, JSONBOID}},
 	{"repair_read", mgrepl_repair_read, TEXTOID, true, 2, {REGCLASSOID, JSONBOID}},
 	{"repair_remove", mgrepl_repair_remove, VOIDOID, false, 2, {REGCLASSOID, JSONBOID}},
 };

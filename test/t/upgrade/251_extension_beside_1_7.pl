@@ -1,5 +1,6 @@
 # Outside the main database, the extension cannot get the current version while a member runs
-# release 1.7.  That member can still create it, and update it to its own version.
+# release 1.7.  That member can still create it, and update it to its own version.  Both
+# releases adopt the names that the other one has generated.
 
 use strict;
 use warnings;
@@ -42,6 +43,20 @@ $app->refuses(1, 'ALTER EXTENSION mgrepl UPDATE', '0A000', qr/not available on n
 $app->sql(2, q{DROP EXTENSION mgrepl; CREATE EXTENSION mgrepl VERSION '1.7'});
 is($app->sql($_, 'SELECT count(DISTINCT node) FROM mgrepl.sessions'), 2,
 	"node $_ lists the sessions of both releases") for $c->all;
+
+# Local indexes have the names that the other node generates, so the hashes must agree.
+my $names = q{SELECT string_agg(relname, ' ' ORDER BY relname) FROM pg_class WHERE relname ^@ 'made'
+	AND oid NOT IN (SELECT indexrelid FROM pg_index WHERE indrelid = 'own'::regclass)};
+$c->sql(1, 'CREATE TABLE own (a int)');
+$c->settle;
+for my $i (1, 2)
+{
+	$c->sql(3 - $i, "SET mgrepl.replicate = off; CREATE INDEX made${i}_$_ ON own (a)")
+	  for qw(id_seq pkey a_key);
+	$c->sql($i, "CREATE TABLE made$i (id serial PRIMARY KEY, a int UNIQUE)");
+	$c->settle;
+	is($c->sql(3 - $i, $names), $c->sql($i, $names), "the generated names of node $i are adopted");
+}
 
 upgrade(2);
 $app->sql(1, 'ALTER EXTENSION mgrepl UPDATE');
