@@ -54,6 +54,7 @@
 
 #include "bgworkers/databases.h"
 #include "bgworkers/worker.h"
+#include "pg/admin/database_view.h"
 #include "pg/ddl/plan/create_database.h"
 #include "pg/ddl/plan/databases.h"
 #include "pg/node/shmem.h"
@@ -351,36 +352,19 @@ drop(Oid database)
 	dropdb(NameStr(row.datname), true, false);
 }
 
-/* Whatever a user can have made, or an extension in a user's name. */
-static const char content_sql[] =
-	"SELECT pg_catalog.pg_describe_object(o.class, o.id, 0) FROM ("
-	" SELECT 'pg_catalog.pg_class'::pg_catalog.regclass AS class, oid AS id FROM pg_catalog.pg_class WHERE relkind NOT IN ('i', 'I', 't') AND relpersistence <> 't'"
-	" UNION ALL SELECT 'pg_catalog.pg_largeobject'::pg_catalog.regclass, 16384 + oid::pg_catalog.int8 * 0 FROM pg_catalog.pg_largeobject_metadata"
-	" UNION ALL SELECT 'pg_catalog.pg_extension'::pg_catalog.regclass, oid FROM pg_catalog.pg_extension"
-	" UNION ALL SELECT 'pg_catalog.pg_proc'::pg_catalog.regclass, oid FROM pg_catalog.pg_proc"
-	" UNION ALL SELECT 'pg_catalog.pg_type'::pg_catalog.regclass, oid FROM pg_catalog.pg_type WHERE typtype IN ('e', 'd', 'r')"
-	" UNION ALL SELECT 'pg_catalog.pg_operator'::pg_catalog.regclass, oid FROM pg_catalog.pg_operator"
-	" UNION ALL SELECT 'pg_catalog.pg_foreign_server'::pg_catalog.regclass, oid FROM pg_catalog.pg_foreign_server"
-	" UNION ALL SELECT 'pg_catalog.pg_publication'::pg_catalog.regclass, oid FROM pg_catalog.pg_publication"
-	" UNION ALL SELECT 'pg_catalog.pg_namespace'::pg_catalog.regclass, oid FROM pg_catalog.pg_namespace WHERE nspname !~ '^pg_') AS o"
-	" WHERE o.id >= 16384 LIMIT 1";
-
 static void
 look(Oid database)
 {
 	MgDatabaseChange empty = {Anum_pg_database_datconnlimit, Int32GetDatum(0)};
 	MgDatabaseChange kept = {Anum_pg_database_datallowconn, BoolGetDatum(true)};
+	const char *object = mgrepl_database_find_object();
 
-	SPI_connect();
-	if (SPI_execute(content_sql, true, 1) != SPI_OK_SELECT)
-		elog(ERROR, "could not read the catalogs of a database");
-	if (SPI_processed > 0)
+	if (object != NULL)
 		ereport(WARNING,
 				(errmsg("mgrepl: a database dropped by another node contains local objects (%s) and is kept as \"%s\"",
-						SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1), get_database_name(database)),
+						object, get_database_name(database)),
 				 errhint("Drop or rename it on this node.  Only superusers can connect to it.")));
-	mgrepl_database_change(database, SPI_processed > 0 ? &kept : &empty, 1);
-	SPI_finish();
+	mgrepl_database_change(database, object != NULL ? &kept : &empty, 1);
 }
 
 void

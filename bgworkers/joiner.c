@@ -37,15 +37,19 @@
 #include "bgworkers/worker.h"
 #include "host/os/program.h"
 #include "pg/access/arrival.h"
+#include "pg/admin/database_view.h"
 #include "pg/admin/verify_piece.h"
 #include "pg/admin/verify_report.h"
+#include "pg/condition/new_node.h"
 #include "pg/condition/store.h"
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
 #include "pg/node/upgrade.h"
 #include "pg/node/xact_status.h"
+#include "pg/sst/donor_files.h"
 #include "pg/sst/dump.h"
 #include "pg/sst/identity.h"
+#include "pg/sst/prepared.h"
 #include "pg/sst/rebuild.h"
 #include "pg/sst/restart.h"
 #include "pg/sst/sst.h"
@@ -163,10 +167,11 @@ static void
 basebackup_program(mg_program *p, MgSst *sst)
 {
 	p->path = beside_server("pg_basebackup");
-	mg_program_add(p, "--format=plain");
 	mg_program_add(p, "--checkpoint=fast");
 	mg_program_add(p, "--label=" MG_TRANSFER_LABEL "%s", mgrepl_node_name);
-	mg_program_add(p, "--no-manifest");
+	if (!mgrepl_prepared_add_arguments(p))
+		mg_program_add(p, "--no-manifest");
+	mg_program_add(p, "--format=plain");
 	if (!enableFsync)
 		mg_program_add(p, "--no-sync");
 	for (int i = 0; i < sst->data.n_tablespaces; i++)
@@ -238,12 +243,12 @@ script_program(mg_program *p, MgSst *sst)
 static void
 make_program(mg_program *p, MgSst *sst)
 {
-	if (strcmp(mgrepl_sst_method, MGREPL_SST_METHOD_BASEBACKUP) == 0)
+	if (strcmp(mgrepl_prepared_method(), MGREPL_SST_METHOD_BASEBACKUP) == 0)
 	{
 		basebackup_program(p, sst);
 		return;
 	}
-	p->path = is_absolute_path(mgrepl_sst_method) ? pstrdup(mgrepl_sst_method) : beside_server(psprintf("mgrepl-sst-%s", mgrepl_sst_method));
+	p->path = is_absolute_path(mgrepl_prepared_method()) ? pstrdup(mgrepl_prepared_method()) : beside_server(psprintf("mgrepl-sst-%s", mgrepl_prepared_method()));
 	script_program(p, sst);
 }
 
@@ -280,7 +285,7 @@ attempt(MgSst *sst, mg_trouble *trouble)
 	int			n_places = 0;
 	char		why[MAXPGPATH * 2] = "";
 
-	mgrepl_transfer_set_peer(sst->donor.name, mgrepl_sst_method);
+	mgrepl_transfer_set_peer(sst->donor.name, mgrepl_prepared_method());
 	if (!mgrepl_sst_donate(sst, trouble) ||
 		!mgrepl_sst_find_places(sst, places, &n_places, trouble))
 		return false;
@@ -299,7 +304,7 @@ attempt(MgSst *sst, mg_trouble *trouble)
 	}
 	ereport(LOG,
 			(errmsg("mgrepl: snapshot: copying from \"%s\" at %s method=%s bytes=%lld tablespaces=%d position=%s",
-					sst->donor.name, sst->donor.sql_address, mgrepl_sst_method, (long long) sst->data.all_bytes,
+					sst->donor.name, sst->donor.sql_address, mgrepl_prepared_method(), (long long) sst->data.all_bytes,
 					sst->data.n_tablespaces, sst->data.gtid)));
 	mgrepl_transfer_set_stage(MG_TRANSFER_COPYING);
 	make_program(program, sst);
@@ -309,6 +314,7 @@ attempt(MgSst *sst, mg_trouble *trouble)
 		return false;
 	copy_log_line(sst);
 	mgrepl_identity_prepare_copy();
+	mgrepl_donor_files_take();
 	if (t->auto_rebuild && !mgrepl_rebuild_check_member(sst->conn, sst->donor.name, trouble))
 		return false;			/* a forced bootstrap during the copy */
 	if (!mgrepl_transfer_no_way_back())
@@ -331,14 +337,15 @@ attempt_dump(MgSst *sst, mg_trouble *trouble)
 	MgTransfer *t = &mgrepl_shared->transfer;
 	mg_program *program = palloc0(sizeof(mg_program));
 
-	mgrepl_transfer_set_peer(sst->donor.name, mgrepl_sst_method);
+	mgrepl_transfer_set_peer(sst->donor.name, mgrepl_prepared_method());
 	if (!mgrepl_sst_donate(sst, trouble) || !mgrepl_sst_has_room(sst, trouble))
 		return false;
 	pg_atomic_write_u64(&t->bytes_total, sst->data.all_bytes);
 	ereport(LOG,
 			(errmsg("mgrepl: snapshot: loading from \"%s\" at %s method=%s bytes=%lld position=%s",
-					sst->donor.name, sst->donor.sql_address, mgrepl_sst_method, (long long) sst->data.all_bytes, sst->data.gtid)));
+					sst->donor.name, sst->donor.sql_address, mgrepl_prepared_method(), (long long) sst->data.all_bytes, sst->data.gtid)));
 	pg_atomic_write_u64(&t->epoch, sst->epoch);
+	mgrepl_donor_files_fetch(sst->conn);
 	mgrepl_upgrade_begin();
 	mgrepl_transfer_set_stage(MG_TRANSFER_COPYING);
 	make_program(program, sst);
@@ -352,10 +359,15 @@ attempt_dump(MgSst *sst, mg_trouble *trouble)
 static void
 restart_server(void)
 {
+	bool		stops = mgrepl_prepared_stops();
+
 	ereport(LOG,
-			(errmsg("mgrepl: snapshot: restarting the server with the new data"),
+			(errmsg("mgrepl: snapshot: %s the server with the new data", stops ? "stopping" : "restarting"),
 			 XLogArchivingActive() ? errhint("WAL archiving continues on a new timeline. Take a new base backup: recovery from an earlier one ends here.") : 0));
-	mgrepl_restart_request();
+	if (stops)
+		mgrepl_restart_or_stop(true);
+	else
+		mgrepl_restart_request();
 	for (;;)
 	{
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, 1000, MgWaitEvent(TRANSFER));
@@ -389,39 +401,63 @@ is_trusted(const char *donor, mg_trouble *trouble)
 					  mgrepl_verify_describe(&table));
 }
 
+/* Can the method put data into this server?  If not, the transfer has failed. */
+static bool
+prepare_server(void)
+{
+	MgTransfer *t = &mgrepl_shared->transfer;
+	mg_trouble	trouble;
+	char		why[MAXPGPATH * 2];
+
+	if (mgrepl_sst_is_logical() && !mgrepl_dump_prepare(&trouble))
+	{
+		mgrepl_transfer_fail(psprintf("%s, and the state transfer failed: %s", t->why, trouble.error), trouble.hint);
+		return false;
+	}
+	mgrepl_swap_discard();
+	if (mgrepl_sst_is_logical())
+		return true;
+	if (!mgrepl_swap_possible(why, sizeof(why)))
+	{
+		mgrepl_transfer_fail(why, MGREPL_SWAP_HINT);
+		return false;
+	}
+	if (t->is_unrelated)
+		mgrepl_note_local_databases();
+	return true;
+}
+
 static void
 transfer(void)
 {
 	MgTransfer *t = &mgrepl_shared->transfer;
-	MgSst	   *all = MemoryContextAllocExtended(CurrentMemoryContext, t->n_donors * sizeof(MgSst), MCXT_ALLOC_HUGE | MCXT_ALLOC_ZERO);
+	MgSst	   *all;
 	MgDonor		donors[MG_MEMBERS_MAX];
 	uint32		n_donors = t->n_donors;
 	StringInfoData troubles;
 	mg_trouble	trouble;
 	char		hint[MG_REASON_BYTES_MAX] = "";
-	char		why[MAXPGPATH * 2];
-	bool		logical = mgrepl_sst_is_logical();
+	bool		chooses_method = mgrepl_new_node_is_prepared();
+	bool		logical;
 	int			n = 0;
 
 	initStringInfo(&troubles);
 	mgrepl_transfer_set_stage(MG_TRANSFER_CHOOSING);
-	if (logical && !mgrepl_dump_prepare(&trouble))
-	{
-		mgrepl_transfer_fail(psprintf("%s, and the state transfer failed: %s", t->why, trouble.error), trouble.hint);
+	if (!chooses_method && !prepare_server())
 		return;
-	}
-	mgrepl_swap_discard();
-	if (!logical && !mgrepl_swap_possible(why, sizeof(why)))
-	{
-		mgrepl_transfer_fail(why, MGREPL_SWAP_HINT);
-		return;
-	}
 	memcpy(donors, t->donors, sizeof(donors));
+	mgrepl_prepared_limit_donors(donors, &n_donors);
+	if (mgrepl_prepared_answer(donors, n_donors))
+	{
+		mgrepl_transfer_fail("mgreplctl has only asked for the members' addresses", "");
+		return;
+	}
 	if (t->auto_rebuild && !mgrepl_rebuild_confirm(donors, &n_donors, &trouble))
 	{
 		mgrepl_transfer_fail(trouble.error, trouble.hint);
 		return;
 	}
+	all = MemoryContextAllocExtended(CurrentMemoryContext, n_donors * sizeof(MgSst), MCXT_ALLOC_HUGE | MCXT_ALLOC_ZERO);
 	for (uint32 i = 0; i < n_donors; i++)
 	{
 		memset(&trouble, 0, sizeof(trouble));
@@ -433,6 +469,13 @@ transfer(void)
 			note_trouble(&troubles, hint, donors[i].name, &trouble);
 	}
 	qsort(all, n, sizeof(MgSst), mg_choice_compare);
+	if (n > 0 && chooses_method)
+	{
+		mgrepl_prepared_choose_method(&all[0].choice);
+		if (!prepare_server())
+			return;
+	}
+	logical = mgrepl_sst_is_logical();
 	if (n > 0)
 		mgrepl_arrival_complete(all[0].donor.sql_address);
 	for (MgSst *sst = all; sst < all + n; sst++)
@@ -530,7 +573,7 @@ mgrepl_joiner_main(const MgWork *work)
 	if (mgrepl_transfer_stage() == MG_TRANSFER_ORDERED)
 	{
 		transferring = true;
-		if (mgrepl_sst_is_logical())
+		if (mgrepl_sst_is_logical() || mgrepl_shared->transfer.is_unrelated)
 			mgrepl_worker_connect();
 		transfer_or_fail();
 	}

@@ -6,17 +6,16 @@
  */
 #include "postgres.h"
 
-#include "access/xact.h"
-#include "mb/pg_wchar.h"
-
 #include "bgworkers/joiner.h"
 #include "bgworkers/provider/kept.h"
 #include "bgworkers/provider/provider_int.h"
 #include "pg/admin/database_view.h"
+#include "pg/condition/new_node.h"
 #include "pg/node/damage.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
+#include "pg/sst/prepared.h"
 #include "pg/sst/sst.h"
 #include "pg/storage/history.h"
 #include "pg/util/guc.h"
@@ -24,34 +23,6 @@
 #define SNAPSHOT_PAUSE_US		5000000		/* after a failed transfer that nobody waits for; doubled each time */
 #define SNAPSHOT_PAUSE_MAX_US	300000000
 #define LEAP_EPOCHS				512			/* half of the least that a forced bootstrap leaps (core/group/join.c) */
-
-/*
- * Records the databases that the donor cannot replace, and returns true if there are any.  A dump
- * is loaded into the running server, which keeps them.
- */
-static bool
-note_local_databases(const mg_view *offer)
-{
-	MgTransfer *t = &mgrepl_shared->transfer;
-	MemoryContext caller = CurrentMemoryContext;
-	const char *names;
-	int			room = (int) sizeof(t->local_databases) - (int) sizeof("...");
-
-	t->local_databases[0] = '\0';
-	if (mgrepl_sst_is_logical())
-		return false;
-	StartTransactionCommand();
-	names = mgrepl_local_databases(mg_uuid_equal(&mgrepl_me.position.uuid, &offer->uuid));
-	if (names[0] != '\0')
-		ereport(LOG,
-				(errmsg("mgrepl: snapshot: the old data will be kept, because the cluster does not have the contents of these databases: %s", names),
-				 errhint("After the state transfer, look in the directory pgsql_tmp.mgrepl_kept.* within the data directory.")));
-	snprintf(t->local_databases, sizeof(t->local_databases), "%.*s%s",
-			 pg_mbcliplen(names, (int) strlen(names), room), names, (int) strlen(names) > room ? "..." : "");
-	CommitTransactionCommand();
-	MemoryContextSwitchTo(caller);
-	return t->local_databases[0] != '\0';
-}
 
 /* The addresses of the other members that the refuser knows, separated by commas. */
 static void
@@ -101,8 +72,14 @@ fill_order(bool nothing_lost)
 	 * What the cluster lost in a forced bootstrap may be nowhere else: nobody has said to throw it away.
 	 * A member whose log begins later cannot tell that, but the leap of the epochs does.
 	 */
-	t->keep_old = note_local_databases(offer) || !nothing_lost || mgrepl_kept_exists() ||
+	t->keep_old = !nothing_lost || mgrepl_kept_exists() ||
 		(!mgrepl_me.asked && offer->epoch > mgrepl_me.data_epoch + LEAP_EPOCHS);
+
+	/* The joiner examines unrelated data, which takes longer.  A dump leaves databases in place. */
+	t->local_databases[0] = '\0';
+	t->is_unrelated = !mg_uuid_equal(&mgrepl_me.position.uuid, &offer->uuid);
+	if (!t->is_unrelated && !mgrepl_sst_is_logical())
+		mgrepl_note_local_databases();
 
 	/* A node that was only outvoted can have the one correct copy, whoever orders its rebuild. */
 	if (pg_atomic_read_u64(&mgrepl_shared->apply_failed) != 0 && !mgrepl_is_damaged() &&
@@ -224,7 +201,7 @@ mgrepl_provider_order_snapshot(bool nothing_lost, const char *why, const char *h
 		mgrepl_me.rejoin_at = 0;
 		return;
 	}
-	if (strcmp(mgrepl_sst_method, MGREPL_SST_METHOD_NONE) == 0)
+	if (strcmp(mgrepl_prepared_method(), MGREPL_SST_METHOD_NONE) == 0)
 	{
 		mgrepl_provider_answer(false, why, hint);
 		if (mgrepl_me.rejoin_at != 0)
@@ -232,7 +209,7 @@ mgrepl_provider_order_snapshot(bool nothing_lost, const char *why, const char *h
 		return;
 	}
 	fill_order(nothing_lost);
-	if (t->n_donors == 0)
+	if (t->n_donors == 0 && !mgrepl_new_node_is_prepared())	/* mgreplctl can name a donor */
 	{
 		mgrepl_provider_answer(false, why, "No member advertises the address of its server (mgrepl.sql_address). Start this node from a base backup.");
 		if (mgrepl_me.rejoin_at != 0)

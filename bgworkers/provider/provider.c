@@ -89,6 +89,7 @@
 #include "pg/nontable/sequence.h"
 #include "pg/patch/guc_records.h"
 #include "pg/patch/wal_writer.h"
+#include "pg/storage/flag_file.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
@@ -306,8 +307,8 @@ read_position(void)
 	CommitTransactionCommand();
 	mgrepl_wake(*(volatile int *) &mgrepl_sequences->sequencer);
 
-	/* Clients that come before the first status must not be told that this node has never joined. */
-	if (clustered)
+	/* Clients that come before the first status must not take a member or a joiner for a plain server. */
+	if (clustered || mgrepl_flag_file_exists(mgrepl_gcache_dir, WISH_FILE))
 		(void) pg_atomic_compare_exchange_u32(&mgrepl_shared->node_state, &open, MG_NODE_NON_PRIMARY);
 	mgrepl_sequence_forget_all();
 	pg_atomic_write_u32(&mgrepl_shared->clustered, clustered ? MG_CLUSTERED_YES : MG_CLUSTERED_NO);

@@ -18,8 +18,7 @@
 /* The values are stored in the file. */
 typedef enum mg_join_option
 {
-	MG_JOIN_LOGIN = 'L',		/* a connection string that replaces mgrepl.sst_conninfo */
-	MG_JOIN_LOGIN_OPTIONS = 'O',	/* one that is appended to that setting */
+	MG_JOIN_LOGIN = 'L',		/* libpq options that override those of mgrepl.sst_conninfo */
 	MG_JOIN_DONORS = 'D',		/* names that replace mgrepl.sst_donor */
 	MG_JOIN_ONLY_DONOR = 'A',	/* the SQL address of the one donor in MG_JOIN_DONORS */
 	MG_JOIN_TABLESPACE = 'T',	/* OLD=NEW; can be repeated */

@@ -9,21 +9,30 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/transam.h"
+#include "access/xact.h"
 #include "catalog/pg_database.h"
 #include "catalog/pg_largeobject_metadata.h"
 #include "catalog/pg_tablespace.h"
 #include "common/relpath.h"
+#include "executor/spi.h"
 #include "fmgr.h"
 #include "funcapi.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/fd.h"
 #include "utils/builtins.h"
+#include "utils/snapmgr.h"
 #include "utils/tuplestore.h"
 
 #include "pg/admin/database_view.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
+#include "pg/node/shmem.h"
 #include "pg/util/guc.h"
+#include "pg/util/run_as.h"
+#include "pg/util/visit.h"
+
+#define VISIT_TIMEOUT_MS	30000
 
 PG_FUNCTION_INFO_V1(mgrepl_database_rows);
 PG_FUNCTION_INFO_V1(mgrepl_database_is_named_by_setting);
@@ -98,18 +107,95 @@ all_databases(void)
 	return all;
 }
 
-static bool
-is_local(const Database *database, bool is_same_cluster)
-{
-	if (database->is_main || !database->has_files)
-		return false;
-	if (is_same_cluster)
-		return !database->is_replicated && has_data(database->oid);
-	return database->oid >= FirstNormalObjectId || has_data(database->oid);
-}
+/* ---- objects in the catalogs ---- */
+
+#define OBJECTS_IN(name, condition) \
+	" UNION ALL SELECT 'pg_" name "'::regclass, oid FROM pg_" name " WHERE oid >= 16384" condition
+
+static const char object_sql[] =
+"SELECT pg_describe_object(o.class, o.id, 0) FROM ("
+" SELECT 'pg_largeobject'::regclass, oid FROM pg_largeobject_metadata"
+OBJECTS_IN("class", " AND relkind NOT IN ('i', 'I', 't') AND relpersistence <> 't'")
+OBJECTS_IN("extension", " AND extname <> 'mgrepl'")
+OBJECTS_IN("proc", "")
+OBJECTS_IN("type", " AND typtype IN ('e', 'd', 'r')")
+OBJECTS_IN("operator", "")
+OBJECTS_IN("cast", "")
+OBJECTS_IN("collation", "")
+OBJECTS_IN("ts_config", "")
+OBJECTS_IN("ts_dict", "")
+OBJECTS_IN("foreign_data_wrapper", "")
+OBJECTS_IN("foreign_server", "")
+OBJECTS_IN("publication", "")
+OBJECTS_IN("namespace", " AND nspname !~ '^pg_' AND nspname <> 'mgrepl'")
+") AS o (class, id) WHERE NOT EXISTS (SELECT FROM pg_depend d JOIN pg_extension e"
+" ON e.oid = d.refobjid WHERE (d.classid, d.objid, d.deptype, e.extname) ="
+" (o.class, o.id, 'e', 'mgrepl')) LIMIT 1";
 
 char *
-mgrepl_local_databases(bool is_same_cluster)
+mgrepl_database_find_object(void)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	char	   *object = NULL;
+	MgRun		run;
+
+	mgrepl_run_begin(&run, InvalidOid, 0);
+	mgrepl_run_set("search_path", "pg_catalog, pg_temp");
+	if (SPI_connect() != SPI_OK_CONNECT || SPI_execute(object_sql, true, 1) != SPI_OK_SELECT)
+		elog(ERROR, "mgrepl: could not read the catalogs of a database");
+	if (SPI_processed > 0)
+	{
+		const char *text = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1);
+
+		object = MemoryContextStrdup(caller, text != NULL ? text : "an object");
+	}
+	SPI_finish();
+	mgrepl_run_end(&run);
+	return object;
+}
+
+void
+mgrepl_database_report_object(void)
+{
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	if (mgrepl_database_find_object() != NULL)
+		mgrepl_visit_send(mgrepl_visit_caller(), "", 1);
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+}
+
+/* A database that cannot be examined counts as used. */
+static bool
+has_objects(Oid database)
+{
+	MgVisit    *visit = mgrepl_visit_begin(database, "mgrepl_database_report_object", "", 0);
+	bool		found = mgrepl_visit_receive(visit, NULL, VISIT_TIMEOUT_MS) != NULL;
+
+	return mgrepl_visit_end(visit, VISIT_TIMEOUT_MS) != NULL || found;
+}
+
+/* ---- what a state transfer would destroy ---- */
+
+static bool
+has_local_data(const Database *database)
+{
+	return database->has_files && !database->is_replicated && has_data(database->oid);
+}
+
+/* The main database has mgrepl's tables, and may have been created only for them. */
+static bool
+has_unrelated_data(const Database *database)
+{
+	if (database->is_main)
+		return mgrepl_database_find_object() != NULL;
+	return database->has_files &&
+		(database->oid >= FirstNormalObjectId || has_data(database->oid) ||
+		 (strcmp(NameStr(database->name), "template0") != 0 && has_objects(database->oid)));
+}
+
+static char *
+local_databases(bool is_unrelated)
 {
 	StringInfoData names;
 	ListCell   *cell;
@@ -119,12 +205,40 @@ mgrepl_local_databases(bool is_same_cluster)
 	{
 		const Database *database = lfirst(cell);
 
-		if (is_local(database, is_same_cluster))
+		if (is_unrelated ? has_unrelated_data(database) : has_local_data(database))
 			appendStringInfo(&names, "%s%s", names.len > 0 ? ", " : "",
 							 quote_identifier(NameStr(database->name)));
 	}
 	return names.data;
 }
+
+void
+mgrepl_note_local_databases(void)
+{
+	MgTransfer *t = &mgrepl_shared->transfer;
+	MemoryContext caller = CurrentMemoryContext;
+	int			room = (int) sizeof(t->local_databases) - (int) sizeof("...");
+	const char *names;
+
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	names = local_databases(t->is_unrelated);
+	if (names[0] != '\0')
+		ereport(LOG,
+				(errmsg("mgrepl: snapshot: the old data will be kept, because the cluster does not "
+						"have the contents of these databases: %s", names),
+				 errhint("After the state transfer, look in the directory pgsql_tmp.mgrepl_kept.* "
+						 "within the data directory.")));
+	snprintf(t->local_databases, sizeof(t->local_databases), "%.*s%s",
+			 pg_mbcliplen(names, (int) strlen(names), room), names,
+			 (int) strlen(names) > room ? "..." : "");
+	t->keep_old = t->keep_old || names[0] != '\0';
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(caller);
+}
+
+/* ---- SQL functions ---- */
 
 /* database_rows() -> (name, replicated, main, has_local_data) */
 Datum
@@ -140,7 +254,7 @@ mgrepl_database_rows(PG_FUNCTION_ARGS)
 		const Database *database = lfirst(cell);
 		Datum		values[] = {CStringGetTextDatum(NameStr(database->name)),
 			BoolGetDatum(database->is_replicated), BoolGetDatum(database->is_main),
-		BoolGetDatum(is_local(database, true))};
+		BoolGetDatum(has_local_data(database))};
 		bool		nulls[lengthof(values)] = {false};
 
 		CHECK_FOR_INTERRUPTS();

@@ -1,8 +1,8 @@
 /*
  * pg/admin/database_view.h - the databases of this server, and which of them hold users' data.
  *
- * The contents are judged by the files, without a connection to the database.  Relations and large
- * objects count.  Objects that exist only in catalogs, such as functions and views, do not.
+ * For a node of the same cluster, the contents are judged by the files, without a connection to the
+ * database.  So only relations and large objects count.  Unrelated data is judged by its catalogs.
  */
 #ifndef MGREPL_ADMIN_DATABASE_VIEW_H
 #define MGREPL_ADMIN_DATABASE_VIEW_H
@@ -10,10 +10,20 @@
 #include "postgres.h"
 
 /*
- * The names of the databases whose contents a state transfer would destroy, or "".  The main
- * database is never among them.  If the donor belongs to the same cluster, it has the replicated
- * databases and the names of all others.  Needs a transaction.
+ * Describes an object that a user or an extension has created in the current database, or returns
+ * NULL if there is none.  mgrepl's own objects do not count.  Needs a transaction and a snapshot.
  */
-extern char *mgrepl_local_databases(bool is_same_cluster);
+extern char *mgrepl_database_find_object(void);
+
+/* An MgVisitor: sends a message if that function finds an object. */
+extern PGDLLEXPORT void mgrepl_database_report_object(void);
+
+/*
+ * Stores in the order of a state transfer which databases it would destroy, and sets keep_old if
+ * there are any.  If the donor belongs to the same cluster, it has the replicated databases and the
+ * names of all others.  For unrelated data, this starts visitors and can raise an error.  Call it
+ * in the main database, outside a transaction.
+ */
+extern void mgrepl_note_local_databases(void);
 
 #endif							/* MGREPL_ADMIN_DATABASE_VIEW_H */

@@ -45,6 +45,7 @@
 #include "pg/admin/sqlfuncs.h"
 #include "pg/capture/install.h"
 #include "pg/condition/gate.h"
+#include "pg/condition/new_node.h"
 #include "pg/condition/store.h"
 #include "pg/config/founding.h"
 #include "pg/config/preload.h"
@@ -530,10 +531,17 @@ join(PG_FUNCTION_ARGS)
 	return gtid_datum(fcinfo);
 }
 
+static Datum
+join_while_closed(PG_FUNCTION_ARGS)
+{
+	mgrepl_require_loaded();
+	return mgrepl_new_node_join(join, fcinfo);
+}
+
 Datum
 mgrepl_join(PG_FUNCTION_ARGS)
 {
-	return call_with_secret(join, fcinfo);
+	return call_with_secret(join_while_closed, fcinfo);
 }
 
 static void

@@ -1,8 +1,7 @@
 /*
  * pg/sst/sst.c - see sst.h.
  *
- * What a server that joins knows of itself; what it has in common with mgreplctl join is in
- * sst/donor.h.
+ * What a server that joins knows of itself; the session on the donor is in sst/donor.h.
  *
  * How: libpq without blocking, under this process's latch, so that a donor
  * that hangs costs its timeout and nothing else.  Passwords stay where libpq
@@ -36,11 +35,13 @@
 #include "core/address.h"
 #include "host/os/program.h"
 #include "host/os/user_files.h"
+#include "pg/condition/new_node.h"
 #include "pg/config/follow.h"
 #include "pg/node/shmem.h"
 #include "pg/sst/inherit.h"
 #include "pg/sst/options.h"
 #include "pg/sst/own_fit.h"
+#include "pg/sst/prepared.h"
 #include "pg/sst/sst.h"
 #include "pg/sst/swap.h"
 #include "pg/storage/tablespaces.h"
@@ -82,7 +83,7 @@ mgrepl_sst_wait(int fd, short events, int ms)
 bool
 mgrepl_sst_is_logical(void)
 {
-	return strcmp(mgrepl_sst_method, MGREPL_SST_METHOD_DUMP) == 0;
+	return strcmp(mgrepl_prepared_method(), MGREPL_SST_METHOD_DUMP) == 0;
 }
 
 /* ---------------------------------------------------------------- connection */
@@ -194,9 +195,11 @@ mgrepl_sst_close(MgSst *sst)
 bool
 mgrepl_sst_probe(MgSst *sst, mg_trouble *trouble)
 {
+	const char *wanted = mg_join_request_get(mgrepl_new_node_request(), MG_JOIN_DONORS);
 	PGconn	   *conn = mgrepl_sst_connect(sst->donor.sql_address, false, trouble);
-	bool		good = conn != NULL && mg_choice_look(conn, MG_PG_MAJOR, sst->donor.name, mgrepl_sst_donor, sst->donor.segment != mgrepl_segment,
-													  &sst->choice, trouble);
+	bool		good = conn != NULL &&
+		mg_choice_look(conn, MG_PG_MAJOR, sst->donor.name, wanted != NULL ? wanted : mgrepl_sst_donor,
+					   sst->donor.segment != mgrepl_segment, &sst->choice, trouble);
 
 	PQfinish(conn);
 	return good;
@@ -296,7 +299,7 @@ mgrepl_sst_is_on_branch(const MgSst *sst, mg_trouble *trouble)
 bool
 mgrepl_sst_donate(MgSst *sst, mg_trouble *trouble)
 {
-	if (strcmp(mgrepl_sst_method, MGREPL_SST_METHOD_BASEBACKUP) == 0 && !may_replicate(sst, trouble))
+	if (strcmp(mgrepl_prepared_method(), MGREPL_SST_METHOD_BASEBACKUP) == 0 && !may_replicate(sst, trouble))
 		return false;
 	if ((sst->conn = mgrepl_sst_connect(sst->donor.sql_address, false, trouble)) == NULL || !mg_donor_ask(sst->conn, mgrepl_node_name, permission_hint, &sst->data, trouble))
 		return false;
@@ -346,14 +349,16 @@ mgrepl_sst_has_room(MgSst *sst, mg_trouble *trouble)
 static bool
 find_wal_place(MgSst *sst, MgSwapPlace *places, int *n, mg_trouble *trouble)
 {
+	const char *wanted = mg_join_request_get(mgrepl_new_node_request(), MG_JOIN_WAL_DIRECTORY);
 	char		target[MAXPGPATH];
 	ssize_t		len = readlink("pg_wal", target, sizeof(target) - 1);
 
 	sst->wal_place[0] = '\0';
-	if (len <= 0)
+	if (len <= 0 && wanted == NULL)
 		return true;
-	target[len] = '\0';
-	if (!find_place(target, &places[*n], trouble))
+	target[Max(len, 0)] = '\0';
+	if (wanted != NULL ? !mgrepl_prepared_place_wal(wanted, &places[*n], trouble) :
+		!find_place(target, &places[*n], trouble))
 		return false;
 	strlcpy(sst->wal_place, places[*n].path, sizeof(sst->wal_place));
 	(*n)++;
@@ -444,6 +449,29 @@ mgrepl_sst_would_have_room(const mg_donation *data, mg_trouble *trouble)
 	return good;
 }
 
+static bool
+find_tablespace_place(const MgSst *sst, const mg_tablespace *space, MgSwapPlace *place, mg_trouble *trouble)
+{
+	char		own[MAXPGPATH];
+
+	if (mgrepl_new_node_is_prepared())
+		return mgrepl_prepared_place_tablespace(space->location, place, trouble);
+	return find_place(find_own_location(&sst->data, space, own) ? own : space->location, place, trouble);
+}
+
+/* Puts the name of the tablespace in front of the error. */
+static void
+blame_tablespace(const MgSst *sst, const mg_tablespace *space, mg_trouble *trouble)
+{
+	mg_trouble	ignored;
+	PGresult   *name = mg_donor_query(sst->conn, "SELECT spcname FROM pg_catalog.pg_tablespace"
+									  " WHERE oid OPERATOR(pg_catalog.=) $1", space->oid, "", &ignored);
+
+	snprintf(trouble->error, sizeof(trouble->error), "tablespace \"%s\": %s",
+			 name != NULL ? PQgetvalue(name, 0, 0) : space->oid, pstrdup(trouble->error));
+	PQclear(name);
+}
+
 bool
 mgrepl_sst_find_places(MgSst *sst, MgSwapPlace *places, int *n, mg_trouble *trouble)
 {
@@ -455,16 +483,16 @@ mgrepl_sst_find_places(MgSst *sst, MgSwapPlace *places, int *n, mg_trouble *trou
 	for (int i = 0; good && i < sst->data.n_tablespaces; i++)
 	{
 		mg_tablespace *t = &sst->data.tablespaces[i];
-		char		own[MAXPGPATH];
-		bool		has_own = find_own_location(&sst->data, t, own);
 
-		good = find_place(has_own ? own : t->location, &places[*n], trouble);
+		good = find_tablespace_place(sst, t, &places[*n], trouble);
 		if (good)
 		{
 			strlcpy(t->place, places[*n].path, sizeof(t->place));
 			(*n)++;
 			good = mg_room_add(room, t->place, t->bytes, trouble);
 		}
+		if (!good)
+			blame_tablespace(sst, t, trouble);
 	}
 	good = good && find_wal_place(sst, places, n, trouble) && mg_room_add(room, DataDir, sst->data.bytes, trouble) &&
 		mg_room_is_there(room, trouble);
