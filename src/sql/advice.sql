@@ -335,6 +335,8 @@ CREATE VIEW mgrepl.advice AS
         (o.f ? 'waits for', 'commits of all nodes have waited for ' || (o.f ->> 'waits for'), 'it commits more slowly than the others write',
             'Check its disk, its CPU load and sessions that hold locks. Meanwhile, run SELECT mgrepl.desync(true) on that node.'),
         (o.f ? 'waits for a restart', 'settings wait for a restart: ' || (o.f ->> 'waits for a restart'), 'the values in the configuration file are not in effect', 'Restart the server. The other nodes keep running.'),
+        (o.f ? 'upgrade is incomplete', 'the upgrade of mgrepl is not complete', 'the cluster keeps the defaults of the previous release',
+            'Upgrade and start all nodes and arbitrators, and run ALTER EXTENSION mgrepl UPDATE in the main database of each node.'),
         (o.f ->> 'lacks workers' = 'yes', 'mgrepl.databases was set after the server started', 'max_worker_processes has no room for many further databases',
             'Restart the server, which then raises max_worker_processes.'),
         (o.f ->> 'wal_level' = 'minimal', 'wal_level is minimal', 'this node cannot be a donor, and its WAL contains no restore points of mgrepl.mark()', 'Set wal_level = replica, and restart.'),

@@ -46,6 +46,7 @@
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
+#include "pg/node/upgrade.h"
 #include "pg/submit/ask.h"
 #include "pg/submit/reservation.h"
 #include "pg/util/compat.h"
@@ -167,6 +168,8 @@ put_own_facts(mg_buf *body)
 	put_fact(body, "own", "certificate", mgrepl_issuer_describe());
 	if (mgrepl_issuer_is_chosen())
 		put_fact(body, "own", "certificate is chosen", "yes");
+	if (!mgrepl_upgrade_has_switched())
+		put_fact(body, "own", "upgrade is incomplete", "yes");
 #ifdef __GLIBC__
 	put_fact(body, "version", "glibc, which sorts texts", gnu_get_libc_version());
 #endif

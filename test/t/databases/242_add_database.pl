@@ -61,7 +61,7 @@ sub list_all
 {
 	my ($node) = @_;
 	$c->alter_system($node, 'mgrepl.databases' => '*');
-	$c->wait_sql($node, q{SELECT count(*) FROM mgrepl.fact_rows() WHERE name = 'mgrepl.databases'}, $node);
+	$c->wait_sql($node, q{SELECT count(*) FROM mgrepl.fact_rows() WHERE name = 'mgrepl.databases'}, 2 - $node);
 	return;
 }
 

@@ -6,6 +6,7 @@ use strict;
 use warnings;
 
 use MgNetns;
+use MgArbitrator;
 use MgCluster;
 use MgLocks qw(must outcome);
 use MgRelease;
@@ -63,7 +64,14 @@ $c->kill_node(4);
 $c->start_node(4);
 MgRelease::wait_for_all($c);
 keeps_defaults('after a crash of an updated node');
+my $advice = q{SELECT count(*) > 0 FROM mgrepl.advice WHERE finding ~ 'upgrade .* is not complete'};
+is($c->sql(2, $advice), 't', 'the advice reports the incomplete upgrade');
 is(is_replicated('early'), 'f', 'a new database is not replicated yet');
+
+my $arbitrator = MgArbitrator->new('arb', cluster_name => 'test',
+	cluster_address => 'gcomm://' . $c->address(1));
+$arbitrator->start;
+$arbitrator->wait_state('SYNCED');
 
 # ---- the switch, with open transactions and advisory locks ----
 my @holders = map { $c->session($_) } 1, 2;
@@ -77,6 +85,8 @@ must($chosen, $_) for 'SET mgrepl.mode = optimistic', 'SELECT pg_advisory_lock(9
 $c->sql(1, 'ALTER EXTENSION mgrepl UPDATE');
 $c->wait_log($_, qr/all members are upgraded/) for $c->all;
 ok($c->wait_sql($_, $defaults, $new), "node $_ has the new defaults") for $c->all;
+
+is($c->sql(2, $advice), 'f', 'the advice is gone');
 
 my $held = q{SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND objid = 7};
 ok($c->wait_sql($_, $held, 0), "the advisory lock of node $_ has lost its holder") for 1, 2;
@@ -103,6 +113,8 @@ $c->kill_node(3);
 $c->start_node(3);
 is($c->sql(3, 'SHOW mgrepl.mode'), 'transparent', 'a node starts with the new defaults');
 $c->start_node(4);
-MgRelease::wait_for_all($c);
+$c->wait_synced($_) for $c->all;
+$c->settle;
+$arbitrator->stop;
 
 done_testing();
