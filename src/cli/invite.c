@@ -350,9 +350,9 @@ const cli_command cli_invite_command = {
 	"invite", "creates a token that admits one new node to the cluster",
 	"[--arbitrator] [--expires=MINUTES] [CONNECTION] NAME",
 	"Run it once, on any member. It prints a token that admits a new node named NAME. Use SELECT "
-	"mgrepl.join('TOKEN') on an existing server, or enter it for mgreplctl join --token=- --start "
-	"to create one. Anyone who has the token is admitted, so keep it secret until it has been "
-	"used. Requires membership in mgrepl_admin.",
+	"mgrepl.join('TOKEN') on an existing server, or pass it to mgreplctl join to create one. "
+	"Anyone who has the token is admitted, so keep it secret until it has been used. Requires "
+	"membership in mgrepl_admin.",
 	.options = CLI_OPTIONS(
 		{"arbitrator", 'a', "invite an arbitrator, which uses mgreplctl keygen --token",
 			.flag = &arbitrator},

@@ -52,6 +52,10 @@ our $unconfirmed = 'SET mgrepl.confirm = never; SET mgrepl.preapply_min_duration
 # So long pg_ctl waits for a server.
 $ENV{PGCTLTIMEOUT} //= limit_s();
 
+# This is the default of libpq.  When it is specified, a server whose mgrepl.sst_conninfo names a user
+# neither requires TLS nor creates a certificate.
+$ENV{PGSSLMODE} = 'prefer';
+
 # All that were founded, for the judge at the end.
 my @clusters;
 

@@ -39,7 +39,8 @@ alter_role(PGconn *conn, const mg_login *login)
 	if (verifier == NULL)
 		cli_error("could not encrypt a password: %s", PQerrorMessage(conn));
 	good = verifier != NULL &&
-		cli_value(conn, "SELECT format('%s ROLE " MG_TRANSFER_ROLE " LOGIN REPLICATION PASSWORD %L',"
+		cli_value(conn, "SELECT format('%s ROLE " MG_TRANSFER_ROLE
+				  " LOGIN REPLICATION PASSWORD %L',"
 				  " CASE WHEN to_regrole('" MG_TRANSFER_ROLE "') IS NULL THEN 'CREATE'"
 				  " ELSE 'ALTER' END, $1::text)", verifier, sql, sizeof(sql)) &&
 		cli_execute(conn, sql);

@@ -25,7 +25,8 @@
 
 static const char files_sql[] =
 "SELECT name, pg_catalog.convert_from(content, 'SQL_ASCII') FROM mgrepl.transfer_files()"
-" WHERE name OPERATOR(pg_catalog.=) ANY ('{" MG_TRANSFER_PASSFILE "," MG_TRANSFER_RECORDS_FILE "}')";
+" WHERE name OPERATOR(pg_catalog.=)"
+" ANY ('{" MG_TRANSFER_PASSFILE "," MG_TRANSFER_RECORDS_FILE "}')";
 
 /* Moves a string from malloc() to the current memory context. */
 static char *
@@ -140,7 +141,8 @@ connect_verified(const char *address, const char *options, MgArrival *arrival, m
 	if (stricter[0] == '\0' || mg_transfer_has_sslmode(mgrepl_sst_given_options()))
 		return conn;
 	PQfinish(conn);
-	conn = mgrepl_sst_connect_with(own(mg_options_join(options, stricter)), address, false, trouble);
+	conn = mgrepl_sst_connect_with(own(mg_options_join(options, stricter)), address, false,
+								   trouble);
 	if (conn == NULL)
 		strlcpy(trouble->hint, "The TLS options in the member's mgrepl.sst_conninfo also apply to "
 				"this node. If the root certificate has another path here, set sslrootcert in "

@@ -24,7 +24,8 @@
 
 #define CERT_FILE		"server.crt"
 #define KEY_FILE		"server.key"
-#define NEW_PREFIX		"pgsql_tmp.mgrepl_"
+#define NEW_CERT_FILE	"pgsql_tmp.mgrepl_server.crt"
+#define NEW_KEY_FILE	"pgsql_tmp.mgrepl_server.key"
 #define OPENSSL_US		INT64CONST(60000000)
 
 /* PEM permits text before the data.  The container's entrypoint also writes the first line. */
@@ -91,8 +92,7 @@ run_openssl(void)
 {
 	static const char *const arguments[] = {
 		"req", "-x509", "-sha256", "-nodes", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
-		"-days", "36500", "-subj", "/CN=mgrepl",
-		"-keyout", NEW_PREFIX KEY_FILE, "-out", NEW_PREFIX CERT_FILE
+		"-days", "36500", "-subj", "/CN=mgrepl", "-keyout", NEW_KEY_FILE, "-out", NEW_CERT_FILE
 	};
 	int64		end_us = mgrepl_now_us() + OPENSSL_US;
 	mg_program *program = palloc(sizeof(mg_program));
@@ -128,20 +128,20 @@ generate(void)
 	PG_TRY();
 	{
 		run_openssl();
-		add_heading(NEW_PREFIX KEY_FILE);
-		add_heading(NEW_PREFIX CERT_FILE);
+		add_heading(NEW_KEY_FILE);
+		add_heading(NEW_CERT_FILE);
 		if (is_readable(CERT_FILE))
 		{
 			mgrepl_config_alter("ssl", NULL);
 			(void) durable_unlink(CERT_FILE, ERROR);
 		}
-		(void) durable_rename(NEW_PREFIX KEY_FILE, KEY_FILE, ERROR);
-		(void) durable_rename(NEW_PREFIX CERT_FILE, CERT_FILE, ERROR);
+		(void) durable_rename(NEW_KEY_FILE, KEY_FILE, ERROR);
+		(void) durable_rename(NEW_CERT_FILE, CERT_FILE, ERROR);
 	}
 	PG_FINALLY();
 	{
-		(void) unlink(NEW_PREFIX KEY_FILE);
-		(void) unlink(NEW_PREFIX CERT_FILE);
+		(void) unlink(NEW_KEY_FILE);
+		(void) unlink(NEW_CERT_FILE);
 	}
 	PG_END_TRY();
 	ereport(LOG, (errmsg("mgrepl: created the self-signed TLS certificate \"%s\"", CERT_FILE)));
@@ -167,7 +167,8 @@ mgrepl_certificate_obstacle(MgCertificateOccasion occasion)
 	if (GetConfigOption("ssl_library", false, false)[0] == '\0')
 		return "this PostgreSQL was built without TLS";
 	if (has_ssl(config, false) &&
-		(occasion == MG_CERTIFICATE_UPKEEP || pg_str_endswith(ssl->filename, PG_AUTOCONF_FILENAME) ||
+		(occasion == MG_CERTIFICATE_UPKEEP ||
+		 pg_str_endswith(ssl->filename, PG_AUTOCONF_FILENAME) ||
 		 mgrepl_config_find(mgrepl_config_command_line(), "ssl") != NULL))
 		return "ssl is off";
 	return NULL;

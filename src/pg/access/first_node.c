@@ -119,6 +119,12 @@ own_address(void)
 }
 
 static bool
+has_default_address(void)
+{
+	return mgrepl_config_definition("mgrepl.listen_address")->source == PGC_S_DEFAULT;
+}
+
+static bool
 listens_beyond_loopback(void)
 {
 	char	   *rest = pstrdup(ListenAddresses);
@@ -139,6 +145,12 @@ report_restarts(void)
 				(errmsg("other nodes cannot reach this server to copy its data"),
 				 errdetail("listen_addresses is \"%s\".", ListenAddresses),
 				 errhint("Add this node's address to listen_addresses, and restart the server.")));
+	if (has_default_address())
+		ereport(NOTICE,
+				(errmsg("only nodes on this machine can join, because mgrepl.listen_address "
+						"is not set"),
+				 errhint("For other machines, set it and listen_addresses to this node's address, "
+						 "restart the server, and create new tokens.")));
 	if (max_wal_senders < WAL_SENDERS_MIN)
 		ereport(WARNING,
 				(errmsg("other nodes cannot take a base backup of this server"),
@@ -187,7 +199,8 @@ mgrepl_first_node_set_up(void)
 	{
 		create_login();
 		(void) mgrepl_records_install();
-		mgrepl_arrival_record_members(own_address());
+		if (!has_default_address())
+			mgrepl_arrival_record_members(own_address());
 		report_restarts();
 	}
 	(void) kill(PostmasterPid, SIGHUP);

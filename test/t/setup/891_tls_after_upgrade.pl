@@ -7,6 +7,7 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+delete local $ENV{PGSSLMODE};
 my $c = MgCluster->new(nodes => 2, calm => 1, main => 'postgres',
 	conf => $MgCluster::transfer_conf);
 my $login = "user=$MgCluster::superuser";
