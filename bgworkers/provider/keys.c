@@ -206,12 +206,15 @@ mgrepl_provider_preserve_key(void)
 
 /*
  * Is this node on its way to a cluster?  Otherwise it may be a restored backup that awaits a
- * bootstrap, and the later transfer password of the former members does not match its data.
+ * bootstrap or has just had one, and the later transfer password of the former members does not
+ * match its data.
  */
 static bool
 seeks_members(void)
 {
-	return mgrepl_me.seeds[0] != '\0' || mg_node_get_state(mgrepl_me.node) != MG_STATE_OPEN;
+	mg_node_state state = mg_node_get_state(mgrepl_me.node);
+
+	return state != MG_STATE_JOINED && (mgrepl_me.seeds[0] != '\0' || state != MG_STATE_OPEN);
 }
 
 /* The transport's keys stay as they are until the round is over: `from` points into them. */
