@@ -80,7 +80,7 @@ SHLIB_LINK = -Wl,-Bsymbolic-functions $(BUILD_ID) $(SST_LIB) $(HOST_LIB) $(CORE_
 ARBITRATOR = build/mgrepl-arbitrator
 MGREPLCTL = build/mgreplctl
 SCRIPTS_built = $(ARBITRATOR) $(MGREPLCTL)
-SCRIPTS = src/sst/mgrepl-sst-rsync src/sst/mgrepl-sst-dump src/sst/mgrepl-join-dump
+SCRIPTS = src/sst/mgrepl-sst-rsync src/sst/mgrepl-sst-dump
 
 EXTRA_CLEAN = build $(OBJS:.o=.d)
 

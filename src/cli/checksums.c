@@ -47,7 +47,7 @@ run_program(const cli_server *server, const char *what, const char *const *args)
 
 	cli_find_program(server->bindir, "pg_checksums", path);
 	cli_program_add(&program, args);
-	return cli_program_watch(&program, what, NULL);
+	return cli_program_watch(&program, what);
 }
 
 bool

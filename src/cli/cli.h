@@ -224,16 +224,13 @@ extern int	cli_progress_run(mg_program *program, const char *what, cli_measure m
 /* A cli_measure: the size of a file, or of the files below a directory. */
 extern uint64_t cli_path_bytes(const void *path);
 
-/* Runs a program while `held` lives, shows its progress as `what`, and reports a failure.  Both can be NULL. */
-extern bool cli_program_watch(mg_program *program, const char *what, PGconn *held);
+/* Runs a program, shows its progress as `what`, and reports a failure. */
+extern bool cli_program_watch(mg_program *program, const char *what);
 
 /* ---- the base backup ---- */
 
-/*
- * Runs pg_basebackup with the arguments that `program` has, and progress.  False: it has said
- * why.  `held`: the session must live as long as the copy is made.
- */
-extern bool cli_copy_run(PGconn *conn, mg_program *program, const char *directory, const char *bindir, const char *application, bool held);
+/* Runs pg_basebackup with the arguments that `program` has, and progress.  False: it has said why. */
+extern bool cli_copy_run(PGconn *conn, mg_program *program, const char *directory, const char *bindir, const char *application);
 /* Is it absent or an empty directory, as pg_basebackup wants it?  Else it has said why. */
 extern bool cli_directory_is_free(const char *path, bool *exists);
 

@@ -1,68 +1,71 @@
 /*
- * cli/place.h - where on this machine the copy of a member's data comes to lie, and whether
- * it can: the directories, the server that will run there, its libraries and locales.
+ * cli/place.h - the data directory of a server that "join" creates, and how that is undone.
  *
- * Debian's package creates and starts an empty server.  The copy can take the place of such an
+ * Debian's package creates and starts an empty server.  The new one can take the place of such an
  * unused server, so that the node has the usual port and starts at boot.  The data directory may be
- * a mount point, so the old files and the incomplete copy stay in subdirectories of it.
+ * a mount point, so the old files and the output of initdb are kept in subdirectories of it.
+ *
+ * The node's key is never moved or removed, because a used token is valid only for the same key.  A
+ * directory with nothing else counts as empty.  Functions that return false have reported why.
  */
 #ifndef MG_CLI_PLACE_H
 #define MG_CLI_PLACE_H
 
-#include "cli/conf.h"
 #include "cli/server.h"
-#include "sst/donor.h"
 
-#define CLI_PLACE_FILES_MAX	2
+/* A file or directory outside the data directory that the new server may change */
+typedef struct cli_outside
+{
+	struct cli_outside *next;
+	char	   *path;
+	char	   *text;			/* the previous content of a file; NULL for a directory */
+	bool		existed;
+} cli_outside;
 
 typedef struct cli_place
 {
 	cli_server *server;
-	const char *pgdata;
-	const char *bindir;			/* of the server that will run there, NULL: on PATH */
-	const conf *settings;		/* that were specified for that server */
-	int			major;			/* these two are of that server */
-	int			block_size;
-	int			n_mappings;
-	const char *mappings[MG_TABLESPACES_MAX];	/* of tablespaces: OLDDIR=NEWDIR */
-	bool		existed;		/* the directory, before */
-	bool		spaces_existed[MG_TABLESPACES_MAX];	/* and those of the donor's tablespaces */
-	bool		has_unused;		/* the directory holds an unused server */
-	bool		is_vacated;		/* that server was stopped for the copy */
-	char		copy[CLI_PATH_MAX];	/* the empty directory that receives the copy */
-	int			n_files;
-	struct
-	{
-		char	   *path;
-		char	   *text;
-	}			files[CLI_PLACE_FILES_MAX];	/* see cli_place_save_file() */
+	bool		existed;		/* the data directory was there before this command */
+	bool		has_unused;		/* it holds an unused server, which is running or was moved */
+	bool		is_open;		/* it holds no other files than those of the new server */
+	cli_outside *outside;
 } cli_place;
 
-/* Can the data go there?  With `takes_unused`, it may replace an unused server.  False: reported. */
+/* The major version of the server programs in `bindir`, which can be NULL.  0: reported. */
+extern int	cli_place_major(const char *bindir);
+
+/* Does the directory hold a server that "join" has created, and that has no data yet? */
+extern bool cli_place_is_unfinished(const cli_server *server);
+
+/* Can a new server go there?  With `takes_unused`, it may replace an unused one. */
 extern bool cli_place_check_directory(cli_place *place, bool takes_unused);
 
-/* Sets `major` and `block_size`.  False: the error has been reported. */
-extern bool cli_place_ask_server(cli_place *place);
+/* Makes this command the only "join" that uses the directory, which need not exist. */
+extern bool cli_place_lock(const cli_place *place);
 
-/* Says what does not fit; sets the places of the tablespaces.  Nothing on the disk is changed. */
-extern bool cli_place_fits(PGconn *donor, mg_donation *donation, cli_place *place);
+/* Takes over an unfinished server as if this command had created it. */
+extern void cli_place_adopt(cli_place *place);
 
-/* Before the copy: moves an unused server out of the way, and sets `copy`.  False: reported. */
-extern bool cli_place_open(cli_place *place);
+/* Moves an unused server out of the way.  Returns the directory for initdb, or NULL. */
+extern const char *cli_place_open(cli_place *place);
 
-/* Makes the contents of `copy` those of the data directory.  False: reported. */
+/* Makes the files of initdb those of the data directory. */
 extern bool cli_place_install(const cli_place *place);
 
-/* Notes the content of a configuration file that is about to be edited.  False: reported. */
+/* These note the present state for cli_place_clear().  A directory counts only if it is empty. */
 extern bool cli_place_save_file(cli_place *place, const char *path);
+extern void cli_place_save_directory(cli_place *place, const char *path);
 
-/* Removes the copy, and restores the saved files.  Another copy can follow. */
-extern void cli_place_clear(cli_place *place, const mg_donation *donation);
+/*
+ * Stops and removes the new server, and restores what was saved.  Another one can follow.  If the
+ * server has the cluster's data by now, it stays, and the result is false without a message.
+ */
+extern bool cli_place_clear(cli_place *place);
 
-/* At the end: says where an unused server is now, or without a complete copy starts it again. */
-extern void cli_place_close(cli_place *place, bool has_copy);
+/* After that: puts an unused server back and starts it, or removes a directory that is new. */
+extern void cli_place_restore(cli_place *place);
 
-/* Of a donor: its data cannot be had, because of this. */
-extern void cli_trouble(PGconn *donor, const mg_trouble *trouble);
+/* When the server has the cluster's data: says where an unused server is now. */
+extern void cli_place_report(const cli_place *place);
 
 #endif							/* MG_CLI_PLACE_H */

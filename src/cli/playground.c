@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cli/access.h"
+#include "cli/invite.h"
 #include "host/os/clock.h"
 
 #define NODES_MAX	9
@@ -177,7 +177,7 @@ invite(const place *p, int node, const char *path)
 	bool		good;
 
 	snprintf(name, sizeof(name), "n%d", node);
-	good = conn != NULL && cli_value(conn, "SELECT mgrepl.invite($1)", name, token, sizeof(token)) && cli_access_invite(conn, token);
+	good = conn != NULL && cli_invite_node(conn, name, CLI_INVITE_MINUTES, false, token);
 	PQfinish(conn);
 	if (!good || cli_write_file(path, token, strlen(token), 0600))
 		return good;

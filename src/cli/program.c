@@ -257,13 +257,6 @@ cli_write_file(const char *path, const char *text, size_t len, mode_t mode)
 
 /* ---- pg_basebackup ---- */
 
-typedef struct copy
-{
-	PGconn	   *held;			/* NULL: it may go */
-	cli_progress progress;
-	mg_trouble	trouble;
-} copy;
-
 static bool
 on_copy_line(void *arg, char *line)
 {
@@ -272,27 +265,17 @@ on_copy_line(void *arg, char *line)
 
 	if (!mg_program_progress(line, &done, &total))
 		return false;
-	cli_progress_show(&((copy *) arg)->progress, done, total);
+	cli_progress_show(arg, done, total);
 	return true;
 }
 
-static bool
-is_held(void *arg)
-{
-	copy	   *c = arg;
-
-	return c->held == NULL || mg_donor_is_alive(c->held, &c->trouble);
-}
-
 static void
-say_failure(const mg_program *program, int code, const copy *c)
+say_failure(const mg_program *program, int code)
 {
 	int			len = (int) strlen(program->said) - 1;
 
 	if (cli_interrupted)
 		cli_error("interrupted");
-	else if (code == MG_PROGRAM_CALLED_OFF)
-		cli_error("%s", c->trouble.error);
 	else if (code == MG_PROGRAM_NOT_STARTED)
 	{
 		cli_error("%.*s", len, program->said);
@@ -304,34 +287,30 @@ say_failure(const mg_program *program, int code, const copy *c)
 }
 
 bool
-cli_program_watch(mg_program *program, const char *what, PGconn *held)
+cli_program_watch(mg_program *program, const char *what)
 {
-	copy		c = {.held = held};
+	cli_progress progress;
 	int			code;
 
 	program->on_line = on_copy_line;
-	program->goes_on = is_held;
-	program->arg = &c;
-	cli_progress_begin(&c.progress, what);
+	program->arg = &progress;
+	cli_progress_begin(&progress, what);
 	code = mg_program_run(program);
-	if (what != NULL)
-		cli_progress_end(&c.progress, code == 0);
+	cli_progress_end(&progress, code == 0);
 	if (code != 0)
-		say_failure(program, code, &c);
+		say_failure(program, code);
 	return code == 0;
 }
 
 bool
-cli_copy_run(PGconn *conn, mg_program *program, const char *directory, const char *bindir, const char *application, bool held)
+cli_copy_run(PGconn *conn, mg_program *program, const char *directory, const char *bindir, const char *application)
 {
 	char		path[CLI_PATH_MAX];
 	char	   *conninfo = mg_donor_conninfo(conn, application);
 
 	cli_find_program(bindir, "pg_basebackup", path);
 	program->path = path;
-	if (held)
-		mg_program_add(program, "--label=" MG_TRANSFER_LABEL "mgreplctl join");
 	mg_program_basebackup(program, directory, conninfo, PQconnectionUsedPassword(conn) ? PQpass(conn) : "");
 	free(conninfo);
-	return cli_program_watch(program, "base backup", held ? conn : NULL);
+	return cli_program_watch(program, "base backup");
 }

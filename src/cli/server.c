@@ -20,6 +20,7 @@
 #define POLL_MS			50
 #define SECOND_US		INT64_C(1000000)
 #define SEGMENT_DIGITS	16			/* of a WAL file's name, after the timeline */
+#define RESTART_GAP_MS	500			/* a restart in place briefly has no postmaster.pid */
 #define LOG_TAIL_BYTES	8192
 
 enum
@@ -70,7 +71,8 @@ static bool
 set_directory(cli_server *server, const char *pgdata)
 {
 	char	   *absolute = make_absolute_path(pgdata);
-	bool		good = absolute != NULL && cli_append(server->pgdata, sizeof(server->pgdata), "%s", absolute);
+	bool		good = absolute != NULL &&
+		cli_append(server->pgdata, sizeof(server->pgdata), "%s", absolute);
 
 	if (!good)
 		cli_error("could not convert \"%s\" to an absolute path", pgdata);
@@ -152,11 +154,17 @@ read_pid_file(const cli_server *server, int wanted, char to[CLI_PATH_MAX])
 }
 
 bool
-cli_server_exists(const cli_server *server)
+cli_server_has_file(const cli_server *server, const char *name)
 {
 	char		path[CLI_PATH_MAX];
 
-	return access(cli_server_path(server, "PG_VERSION", path), F_OK) == 0;
+	return access(cli_server_path(server, name, path), F_OK) == 0;
+}
+
+bool
+cli_server_exists(const cli_server *server)
+{
+	return cli_server_has_file(server, "PG_VERSION");
 }
 
 pid_t
@@ -302,7 +310,8 @@ cli_server_show_errors(const cli_server *server)
 	if (fseek(file, -LOG_TAIL_BYTES, SEEK_END) != 0)
 		rewind(file);
 	while (fgets(line, sizeof(line), file) != NULL)
-		if (strstr(line, "FATAL:") != NULL || strstr(line, "PANIC:") != NULL)
+		if (strstr(line, "FATAL:") != NULL || strstr(line, "PANIC:") != NULL ||
+			strstr(line, "mgrepl-sst-dump:") != NULL)
 			cli_error("%.*s", (int) strcspn(line, "\n"), line);
 	fclose(file);
 	cli_hint("See \"%s\" for details.", path);
@@ -343,6 +352,17 @@ reset_progress(void)
 	memset(&recovery, 0, sizeof(recovery));
 	cli_progress_step(&recovery.progress, "recovery", "WAL files");
 	recovery.moved_us = recovery.progress.started_us;
+}
+
+bool
+cli_server_wait_restart(const cli_server *server)
+{
+	reset_progress();
+	while (!cli_server_wait_ready(server, true))
+		if (cli_interrupted || cli_server_is_running(server) ||
+			!mg_wait(-1, 0, RESTART_GAP_MS) || !cli_server_is_running(server))
+			return false;
+	return true;
 }
 
 static void
@@ -540,6 +560,7 @@ cli_server_wait_synced(const cli_server *server, PGconn *conn, const char *name)
 			moved_us = mg_clock_monotonic_us();
 		if (strcmp(state, "INCONSISTENT") == 0 || has_conditions(conn, "{self_test}") ||
 			has_conditions(conn, "{unfit,apply_stalled}") ||
+			has_conditions(conn, "{unfit,transfer_failed}") ||
 			has_conditions(conn, "{missing_files,apply_stalled}") ||
 			cli_interrupted || timed_out(server, progress.started_us, moved_us))
 			break;

@@ -48,7 +48,8 @@ cli_server_is_debian(const cli_server *server)
 extern const char *cli_server_path(const cli_server *server, const char *name,
 								   char to[CLI_PATH_MAX]);
 
-/* These four report nothing. */
+/* These five report nothing. */
+extern bool cli_server_has_file(const cli_server *server, const char *name);
 extern pid_t cli_server_pid(const cli_server *server);	/* 0: not running */
 extern bool cli_server_exists(const cli_server *server);
 extern bool cli_server_is_running(const cli_server *server);
@@ -65,6 +66,9 @@ extern void cli_server_warn_of_unit(void);
 
 /* Wait for the end of recovery, and show its progress.  Reports no error. */
 extern bool cli_server_wait_ready(const cli_server *server, bool with_timeout);
+
+/* The same for a server that may be restarting in place.  False also if it has stopped. */
+extern bool cli_server_wait_restart(const cli_server *server);
 
 /* Print the errors at the end of the server's log, and where that log is. */
 extern void cli_server_show_errors(const cli_server *server);

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/place.h"
 #include "sst/donor.h"
 
 /* The options of --dbname, which may be a plain name, as a connection string to be freed. */
@@ -41,8 +40,9 @@ cli_tls_require_binding(cli_target *target)
 	(void) tighten(target, own, mg_tls_binding(own));
 }
 
-bool
-cli_tls_member_options(PGconn *conn, char to[CLI_TEXT_MAX])
+/* Reads a member's mgrepl.sst_conninfo, which is "" if the role may not see it. */
+static bool
+read_member_options(PGconn *conn, char to[CLI_TEXT_MAX])
 {
 	if (cli_value(conn, MG_TLS_MEMBER_OPTIONS_SQL, NULL, to, CLI_TEXT_MAX))
 		return true;
@@ -59,7 +59,7 @@ connect_as_user(const cli_target *target)
 
 	if (conn == NULL || mg_donor_as_user(conn, &trouble))
 		return conn;
-	cli_trouble(conn, &trouble);
+	cli_error("%s", trouble.error);
 	PQfinish(conn);
 	return NULL;
 }
@@ -75,7 +75,7 @@ cli_tls_connect(cli_target *target)
 
 	if (conn == NULL || PQhostaddr(conn)[0] == '\0')
 		return conn;
-	if (!cli_tls_member_options(conn, wanted))
+	if (!read_member_options(conn, wanted))
 	{
 		PQfinish(conn);
 		return NULL;

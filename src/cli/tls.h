@@ -10,13 +10,8 @@
 #include "cli/cli.h"
 #include "sst/tls.h"
 
-#define cli_tls_is_required mg_tls_is_required
-
 /* Add MG_TLS_BOUND_OPTIONS to the target. */
 extern void cli_tls_require_binding(cli_target *target);
-
-/* Read a member's mgrepl.sst_conninfo; "" if the role may not.  False: the error was reported. */
-extern bool cli_tls_member_options(PGconn *conn, char to[CLI_TEXT_MAX]);
 
 /*
  * Like cli_connect(), but verifies the member at least as strictly as its own mgrepl.sst_conninfo

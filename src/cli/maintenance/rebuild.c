@@ -9,7 +9,7 @@
 
 #include "cli/command.h"
 #include "cli/maintenance/drain.h"
-#include "cli/rejoin.h"
+#include "cli/transfer.h"
 #include "core/base.h"
 
 static int	drain_timeout_s = CLI_DRAIN_TIMEOUT_S;
@@ -75,6 +75,8 @@ rebuild(PGconn **conn)
 		cli_resume_turn(*conn) && cli_server_wait_synced(&server, *conn, cli_member_name(*conn)) &&
 		cli_undrain_node(*conn))
 		return CLI_DONE;
+	if (cli_interrupted)
+		cli_error("interrupted; a state transfer that has begun goes on in the server");
 	cli_hint("See mgreplctl status on node \"%s\". If it becomes SYNCED, run mgreplctl undrain. "
 			 "Otherwise repeat this command with --force and --cluster.", cli_member_name(*conn));
 	return CLI_FAILED;

@@ -129,7 +129,7 @@ backup(PGconn *conn, const char *directory, const char *bindir, const char *cons
 	cli_say("backup of %s:%s into \"%s\"", PQhost(conn), PQport(conn), directory);
 	mg_program_add(&program, "--checkpoint=fast");
 	cli_program_add(&program, more);
-	if (!cli_copy_run(conn, &program, directory, bindir, "mgrepl backup", false))
+	if (!cli_copy_run(conn, &program, directory, bindir, "mgrepl backup"))
 	{
 		bool		there;
 

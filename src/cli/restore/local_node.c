@@ -72,7 +72,7 @@ static bool
 examine_old_data(cli_restore *p, cli_local_node *local, const char *main_file)
 {
 	cli_server *server = &p->node.server;
-	cli_place	place = {.server = server,.pgdata = server->pgdata};
+	cli_place	place = {.server = server};
 	char		path[CLI_PATH_MAX];
 
 	if (cli_is_same_directory(p->backup, server->pgdata))
@@ -118,20 +118,19 @@ check_arguments(const cli_server *server)
 static bool
 check_version(const cli_restore *p)
 {
-	cli_place	place = {.bindir = p->node.server.bindir};
+	int			own = cli_place_major(p->node.server.bindir);
 	char		path[CLI_PATH_MAX];
 	char	   *version;
 	long		major;
 
 	snprintf(path, sizeof(path), "%s/PG_VERSION", p->backup);
-	if (!cli_place_ask_server(&place) || (version = cli_read_file(path)) == NULL)
+	if (own == 0 || (version = cli_read_file(path)) == NULL)
 		return false;
 	major = strtol(version, NULL, 10);
 	free(version);
-	if (major == place.major)
+	if (major == own)
 		return true;
-	cli_error("the backup is of PostgreSQL %ld, but this server is of PostgreSQL %d", major,
-			  place.major);
+	cli_error("the backup is of PostgreSQL %ld, but this server is of PostgreSQL %d", major, own);
 	cli_hint("Choose a server of that version with --pgdata or --bindir.");
 	return false;
 }
