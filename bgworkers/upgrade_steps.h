@@ -6,7 +6,7 @@
 
 #include "postgres.h"
 
-/* In the notifier, outside a transaction.  Returns "pause_ms", or less if a step is to be retried. */
+/* In the notifier, outside a transaction.  Returns "pause_ms", or less to retry a step. */
 extern long mgrepl_upgrade_steps_watch(long pause_ms);
 
 #endif							/* MGREPL_UPGRADE_STEPS_H */

@@ -55,7 +55,7 @@ extern void mgrepl_upgrade_load(bool is_member);
 extern void mgrepl_upgrade_forget(void);
 extern void mgrepl_upgrade_switch(void);
 
-/* For the notifier: are the steps after the switch still to be run?  The answer survives a crash. */
+/* For the notifier: are the steps after the switch still due?  The answer survives a crash. */
 extern bool mgrepl_upgrade_steps_are_due(void);
 extern void mgrepl_upgrade_note_steps_done(void);
 

@@ -2,8 +2,8 @@
  * pg/util/defaults.c - see defaults.h.
  *
  * PostgreSQL keeps each setting in a variable of this file, and the hooks derive the value in
- * effect.  A value that comes from the built-in default has a non-null "extra".  PostgreSQL restores
- * that with the value, so RESET, a rollback and a reload need no code here.
+ * effect.  A value that comes from the built-in default has a non-null "extra".  PostgreSQL
+ * restores that with the value, so RESET, a rollback and a reload need no code here.
  */
 #include "postgres.h"
 
