@@ -271,6 +271,24 @@ conf_write(const char *directory, const conf *settings)
 
 /* ---- the other files ---- */
 
+bool
+conf_create(const char *path, const char *heading, const conf *settings)
+{
+	char	   *text = pg_malloc0(CLI_FILE_MAX);
+	bool		good = cli_append(text, CLI_FILE_MAX, "%s", heading) &&
+		put_settings(text, CLI_FILE_MAX, settings);
+
+	if (!good)
+		cli_error("the settings do not fit into \"%s\"", path);
+	else if (!cli_write_file(path, text, strlen(text), 0600))
+	{
+		cli_error("could not write file \"%s\": %s", path, strerror(errno));
+		good = false;
+	}
+	free(text);
+	return good;
+}
+
 /* Appends the lines of `old`, and turns those that set one of the settings into comments. */
 static bool
 append_without(char *to, size_t cap, const char *old, const conf *settings)

@@ -52,6 +52,9 @@ extern bool conf_read(const char *path, conf *to);
  */
 extern bool conf_prepend(const char *path, const conf *settings);
 
+/* Replaces a file by one that other users cannot read.  False: the error has been reported. */
+extern bool conf_create(const char *path, const char *heading, const conf *settings);
+
 /* Does the directory hold its own postgresql.conf?  Debian keeps it elsewhere. */
 extern bool conf_has_main_file(const char *directory);
 

@@ -17,21 +17,6 @@ extern bool cli_inherit_check(PGconn *donor, const cli_setup *node);
  */
 extern bool cli_inherit_settings(PGconn *donor, cli_setup *node);
 
-/* The settings that a base backup or a stopped node's data directory records. */
-typedef struct cli_saved
-{
-	conf		files;			/* from postgresql.conf, its includes and the command line */
-	conf		auto_conf;
-} cli_saved;
-
-/* `main_file` is NULL for the directory's postgresql.conf.  False: reported. */
-extern bool cli_saved_read(const char *directory, const char *main_file, cli_saved *to);
-extern const char *cli_saved_get(const cli_saved *saved, const char *name, const char *otherwise);
-
-/* These two do the same for a backup.  With `is_same_node`, the archive's settings are included. */
-extern bool cli_inherit_check_saved(const cli_saved *saved, const cli_setup *node);
-extern bool cli_inherit_saved(const cli_saved *saved, bool is_same_node, cli_setup *node);
-
 /* The path of the server's postgresql.conf. */
 extern const char *cli_inherit_file(const cli_server *server, char to[CLI_PATH_MAX]);
 

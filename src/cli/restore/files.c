@@ -236,11 +236,7 @@ replace_missing_certificate(cli_restore *p)
 bool
 cli_files_configure(cli_restore *p, bool is_same_node)
 {
-	const cli_server *server = &p->node.server;
-
-	return cli_inherit_saved(&p->saved, is_same_node, &p->node) &&
-		conf_make_own(server->pgdata, &p->node.settings, "pgsql_tmp.mgrepl",
-					  cli_server_is_debian(server)) &&
+	return cli_saved_install(&p->saved, is_same_node, &p->node) &&
 		replace_missing_certificate(p) && !cli_interrupted;
 }
 

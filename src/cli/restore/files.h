@@ -32,7 +32,7 @@ extern void cli_files_clear(const cli_server *server, const char *directory, boo
 
 /*
  * Configures a server that has only the backup's configuration.  It gets the settings that the
- * backup records, and p->node.settings.  See cli_inherit_saved() for `is_same_node`.
+ * backup records, and p->node.settings.  See cli_saved_install() for `is_same_node`.
  */
 extern bool cli_files_configure(cli_restore *p, bool is_same_node);
 

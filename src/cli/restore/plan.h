@@ -5,6 +5,7 @@
 #define MG_CLI_RESTORE_PLAN_H
 
 #include "cli/inherit.h"
+#include "cli/restore/saved.h"
 
 #define CLI_WAL_NAME_LENGTH		24
 #define CLI_WAL_TIMELINE_DIGITS	8	/* at the start of the name */

@@ -82,8 +82,16 @@ read_own(Plan *plan)
 	plan->can_include = mg_inherited_can_include(ConfigFileName);
 	(void) ParseConfigFile(ConfigFileName, true, NULL, 0, 0, ERROR, &head, &tail);
 	for (ConfigVariable *item = head; item != NULL; item = item->next)
-		if (item->name != NULL && strcmp(item->filename, plan->path) != 0)
+	{
+		if (item->name == NULL)
+			continue;
+
+		/* Once a setting is inherited, initdb's line is a comment, so another line is a choice. */
+		if (strcmp(item->filename, plan->path) == 0)
+			plan->repeated = mgrepl_config_put(plan->repeated, item->name, "");
+		else
 			add_own(plan, item);
+	}
 	foreach(cell, mgrepl_preload_without_guard(mgrepl_config_read(PG_AUTOCONF_FILENAME, ERROR)))
 		add_own(plan, lfirst(cell));
 	foreach(cell, mgrepl_config_command_line())

@@ -8,6 +8,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/cannot take the donor's settings/);
+
 my $etc = PostgreSQL::Test::Utils::tempdir;
 append_to_file("$etc/first.conf", <<'END');
 shared_preload_libraries = 'mgrepl, pg_stat_statements'
@@ -133,7 +135,8 @@ like(ctl(qw(hba set), "$etc/rules"), qr/^0: $rule\n  applied on n1, n2/, '... un
 
 # ---- quotes from postgresql.conf ----
 my @set = qw(config set log_line_prefix);
-like(ctl(@set, q{'%m it''s \\ '  # comment}), qr/^0: log_line_prefix = %m it's \\ \n/, 'config set removes quotes');
+like(ctl(@set, q{'%m it''s \134 '  # comment}),
+	qr/^0: log_line_prefix = %m it's \\ \n/, 'config set removes quotes');
 like(ctl(@set, q{'''%m'' '}), qr/^0: log_line_prefix = '%m' \n/, '... but only one pair');
 like(ctl(@set, $_), qr/^2: .*not one quoted string/, "... and refuses $_") for q{'a', 'b'}, q{'open\\};
 ctl(qw(config reset log_line_prefix));
