@@ -77,6 +77,8 @@ const mg_setting_row mg_setting_table[] = {
 
 	/* paths */
 	{"config_file", MACHINE, 0, NULL},
+	{"dynamic_library_path", MACHINE, COMPARED | RESTORED, NULL},
+	{"extension_control_path", MACHINE, COMPARED | RESTORED, NULL},
 	{"extension_destdir", MACHINE, 0, NULL},
 	{"hosts_file", MACHINE, 0, NULL},
 	{"krb_server_keyfile", MACHINE, 0, NULL},

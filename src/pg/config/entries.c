@@ -229,7 +229,8 @@ store(const char *name, const char *value)
 	if (mg_value_is_sealed(value))
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("the value of a cluster setting cannot begin with \"%s\"", MG_SEAL_PREFIX)));
+				 errmsg("the value of a cluster setting cannot begin with \"%s\"",
+						MG_SEAL_PREFIX)));
 	if (needs_seal(name, value))
 	{
 		lock_entries();

@@ -105,7 +105,7 @@ why_unfit(const char *rule)
 	if (strncmp(type, "host", strlen("host")) != 0 && strncmp(type, "local", strlen("local")) != 0)
 		return "it must begin with a connection type, such as \"host\"";
 	if (strstr(rule, "ldapbindpasswd") != NULL || strstr(rule, "radiussecrets") != NULL)
-		return "it contains a password, which the server would write to its log";
+		return "it contains a secret, which the server would write to its log";
 	for (const char *at = rule; *at != '\0'; at++)
 	{
 		quoted ^= *at == '"';

@@ -323,14 +323,11 @@ static bool
 has_session_libraries(const List *taken, mg_trouble *trouble)
 {
 	const char *list = mgrepl_config_value(taken, SESSION_LIBRARIES);
-	const char *path = mgrepl_config_value(taken, "dynamic_library_path");
 	mg_here		here = mgrepl_fit_here();
 	List	   *names = NIL;
 	ListCell   *cell;
 
 	here.is_server = false;		/* a session must not keep the libraries loaded */
-	if (path != NULL)
-		here.library_path = path;
 	if (list != NULL)
 		(void) SplitDirectoriesString(pstrdup(list), ',', &names);
 	foreach(cell, names)
