@@ -105,11 +105,14 @@ call_next_hook(void *arg)
 {
 	const DdlCall *call = arg;
 
+	/* PostgreSQL fires no event triggers for a subcommand. */
+	ProcessUtilityContext context = mgrepl_ddl_is_added() ? PROCESS_UTILITY_SUBCOMMAND : call->context;
+
 	if (mgrepl_ddl_next_hook != NULL)
-		mgrepl_ddl_next_hook(call->pstmt, call->query_string, call->read_only_tree, call->context,
+		mgrepl_ddl_next_hook(call->pstmt, call->query_string, call->read_only_tree, context,
 				  call->params, call->query_env, call->dest, call->qc);
 	else
-		standard_ProcessUtility(call->pstmt, call->query_string, call->read_only_tree, call->context,
+		standard_ProcessUtility(call->pstmt, call->query_string, call->read_only_tree, context,
 								call->params, call->query_env, call->dest, call->qc);
 }
 

@@ -25,7 +25,6 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "commands/extension.h"
-#include "executor/spi.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
@@ -50,6 +49,7 @@
 #include "pg/ddl/call.h"
 #include "pg/ddl/concurrent/detach.h"
 #include "pg/ddl/concurrent/steps.h"
+#include "pg/ddl/events.h"
 #include "pg/ddl/extension.h"
 #include "pg/ddl/lock.h"
 #include "pg/ddl/look_ahead.h"
@@ -411,22 +411,6 @@ call_expecting_nothing(const DdlCall *call)
 
 static void run_replicated(const DdlCall *call, DdlPlan *plan);
 
-static void
-run_before(const char *sql, Oid role)
-{
-	int			result;
-
-	MG_RUN_AS(role, MG_RUN_DEFINER);
-	{
-		SPI_connect();
-		result = SPI_execute(sql, false, 0);
-		if (result < 0)
-			elog(ERROR, "mgrepl: SPI_execute returned %s", SPI_result_code_string(result));
-		SPI_finish();
-	}
-	MG_END_RUN();
-}
-
 /*
  * CLUSTER ... USING of a table: the mark travels, and is committed before the rows are
  * sorted.  In one transaction it would keep the other nodes waiting for as long as that
@@ -435,7 +419,7 @@ run_before(const char *sql, Oid role)
 static void
 cluster_in_steps(const DdlCall *call, DdlPlan *plan, bool is_alone)
 {
-	run_before(plan->travels, plan->owner);
+	mgrepl_ddl_run_added(plan->travels, plan->owner);
 	if (is_alone)
 	{
 		mgrepl_ddl_next_transaction();
@@ -528,7 +512,7 @@ run_planned(const DdlCall *call, DdlPlan *plan)
 	bool		is_alone;
 
 	if (plan->before != NULL && plan->what != DDL_REFUSED)
-		run_before(plan->before, InvalidOid);
+		mgrepl_ddl_run_added(plan->before, InvalidOid);
 	switch (plan->what)
 	{
 		case DDL_LOCAL:
