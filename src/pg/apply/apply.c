@@ -22,7 +22,8 @@
  *
  * Columns that arrive with the value that they have here keep the local datum.
  * Then heap_update sees the same bytes, keeps the update HOT, does not toast the
- * value again, and comes to the same lock strength as this file.
+ * value again, and comes to the same lock strength as this file.  The exception is an
+ * out-of-line value that logical decoding must report; see store_long_values_again().
  *
  * Rejected: the entry points of logical replication (ExecSimpleRelationInsert
  * and its kin), which check constraints, compute generated columns and fire
@@ -31,9 +32,11 @@
  */
 #include "postgres.h"
 
+#include "access/detoast.h"
 #include "access/tableam.h"
 #include "access/toast_compression.h"
 #include "access/xact.h"
+#include "catalog/catalog.h"
 #include "catalog/namespace.h"
 #include "commands/trigger.h"
 #include "executor/executor.h"
@@ -434,6 +437,32 @@ merge_new_row(MgOpenTable *t, Bitmapset **changed)
 	return mode;
 }
 
+/*
+ * Logical decoding omits an out-of-line value whose pointer an UPDATE has kept.  The origin does not
+ * send such a value either.  So one that was sent is stored again, as on the origin, even if it is
+ * equal to the old one.  This copies the local datum, which is already compressed.
+ *
+ * The row's identity is always sent, but with the old row only if it was assigned.  To store a key
+ * again takes LockTupleExclusive, which needs the certification keys that "locks_keys" stands for.
+ */
+static void
+store_long_values_again(MgOpenTable *t, bool has_old_row, bool locks_keys)
+{
+	TupleTableSlot *slot = t->new_slot;
+
+	for (int i = 0; i < t->table->n_columns; i++)
+	{
+		const MgColumn *column = &t->table->columns[i];
+		Datum	   *value = &slot->tts_values[column->att];
+
+		if (column->len != -1 || t->new_row.unsent[column->att] || slot->tts_isnull[column->att] ||
+			!VARATT_IS_EXTERNAL_ONDISK(DatumGetPointer(*value)))
+			continue;
+		if ((has_old_row || !column->is_identity) && (locks_keys || !column->is_key))
+			*value = PointerGetDatum(detoast_external_attr((void *) DatumGetPointer(*value)));
+	}
+}
+
 /* The rows as they are now; what is found by it is found as it was before the segment. */
 static void
 renew_snapshot(void)
@@ -526,6 +555,8 @@ apply_update(MgOpenTable *t, const MgRow *key, LockTupleMode held, MgApplyPoint 
 	{
 		fetch_old_row(t, key, at);
 		mode = merge_new_row(t, &changed);
+		if (RelationIsLogicallyLogged(t->rel))
+			store_long_values_again(t, key == &t->old_row, Max(mode, held) == LockTupleExclusive);
 		if (t->table->has_plain)
 			mgrepl_shrink_row(t->table, t->new_slot);
 		mgrepl_shrink_indexed(t, t->new_slot);
@@ -797,7 +828,7 @@ apply_truncate_event(const mg_event *event, MgApplyPoint *at)
 	LockRelationOid(relid, AccessExclusiveLock);
 	mgrepl_ddl_empty_files(relid);
 	ref->table->refilled_in = mgrepl_trx.segments + 1;
-	ref->table->had_them = was_emptied(ref->table, relid);
+	ref->table->is_rewritten = was_emptied(ref->table, relid);
 	ref->emptied = relid;
 }
 

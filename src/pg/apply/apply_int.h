@@ -111,7 +111,7 @@ typedef struct MgTable
 	MgEvaluated *evaluated;		/* of its indexes, in their order */
 
 	uint64		refilled_in;	/* segment (MgApplyTransaction) that brings all its rows anew, */
-	bool		had_them;		/* which were there before a statement that has altered them */
+	bool		is_rewritten;	/* and whether logical decoding must skip those rows */
 	uint64		opened_in;		/* `open` is good in the transaction with this serial number only */
 	struct MgOpenTable *open;
 } MgTable;

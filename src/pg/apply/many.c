@@ -11,9 +11,11 @@
  *
  * Rows that replace all those that there were are there for everybody, as REFRESH
  * MATERIALIZED VIEW makes them: whoever has an older snapshot would find nothing at all.
- * A table's readers are warned off (pg/ddl/reconcile/refilled.h).  A new table is empty to them, as at the origin.
- * Rows that ALTER TABLE has changed are no news to logical replication, which knows no
- * way to insert many of them at once.
+ * A table's readers are warned off (pg/ddl/reconcile/refilled.h).  A new table is empty to them, as at the origin,
+ * and so is a new materialized view, unless the origin has filled it by a refresh.
+ *
+ * Logical decoding must skip the rows of a rewrite (pg/capture/contents.h).  Those are inserted one
+ * by one, because heap_multi_insert() does not support that.
  */
 #include "postgres.h"
 
@@ -34,12 +36,16 @@
 static int
 options_for(const MgOpenTable *t)
 {
-	bool		is_new_table;
+	int			options = 0;
 
 	if (t->table->refilled_in != mgrepl_trx.segments)
 		return 0;
-	is_new_table = t->rel->rd_rel->relkind == RELKIND_RELATION && t->rel->rd_createSubid != InvalidSubTransactionId;
-	return (is_new_table ? 0 : TABLE_INSERT_FROZEN) | (t->table->had_them && RelationIsLogicallyLogged(t->rel) ? TABLE_INSERT_NO_LOGICAL : 0);
+	if (t->rel->rd_createSubid == InvalidSubTransactionId ||
+		(t->rel->rd_rel->relkind == RELKIND_MATVIEW && t->table->is_rewritten))
+		options |= TABLE_INSERT_FROZEN;
+	if (t->table->is_rewritten && RelationIsLogicallyLogged(t->rel))
+		options |= TABLE_INSERT_NO_LOGICAL;
+	return options;
 }
 
 static void
@@ -48,7 +54,7 @@ finish_row(MgOpenTable *t, TupleTableSlot *row, const MgApplyPoint *at)
 	mgrepl_index_row(t, row, NULL, NULL, at);
 
 	/* The origin has locked no referenced row for these.  A session that deletes one looks into this table, and waits for its lock. */
-	if (t->table->refilled_in != mgrepl_trx.segments || !t->table->had_them)
+	if (t->table->refilled_in != mgrepl_trx.segments || !t->table->is_rewritten)
 		mgrepl_lock_referenced(t, row, NULL, at->seqno);
 }
 

@@ -611,10 +611,10 @@ capture_update(MgRelInfo *info, Relation rel, TriggerData *data)
 	mgrepl_unsent_check_change(data, own);
 	change.was_own = own;
 
-	/* A key that is changed for the second time may be the old one again. */
+	/* Appliers may see no change in a key that is changed twice, or is assigned its old value. */
 	if (mgrepl_keys_update(info->keys, rel, old, old_number, new, change.number) != MG_KEY_UPDATE)
 		change.was_locked = is_locked_for_update(old, data->tg_trigtuple);
-	else if (own)
+	else
 		change.lock = MG_KEY_UPDATE;
 	if (identity_changed(info, rel, old, new))
 		change.old = old;

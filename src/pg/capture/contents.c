@@ -105,9 +105,12 @@ require_room(Relation rel, TupleTableSlot *row)
 				 errhint("Use a storage mode other than PLAIN for long columns, or give new columns a constant default.")));
 }
 
-/* `since`: only what has changed from that command on; else InvalidCommandId, and all rows. */
+/*
+ * Captures the rows that were deleted ("gone") or inserted from the command "since" on, or all rows
+ * if that is InvalidCommandId.
+ */
 static void
-capture_rows(Relation rel, Snapshot snapshot, CommandId since)
+capture_rows(Relation rel, Snapshot snapshot, CommandId since, bool gone)
 {
 	MemoryContext row_context = AllocSetContextCreate(CurrentMemoryContext, "mgrepl contents", ALLOCSET_DEFAULT_SIZES);
 	TupleTableSlot *slot = table_slot_create(rel, NULL);
@@ -116,15 +119,13 @@ capture_rows(Relation rel, Snapshot snapshot, CommandId since)
 	while (table_scan_getnextslot(scan, ForwardScanDirection, slot))
 	{
 		MemoryContext caller;
-		bool		gone = false;
 
 		CHECK_FOR_INTERRUPTS();
 		if (since != InvalidCommandId)
 		{
 			HeapTupleHeader row = ExecFetchSlotHeapTuple(slot, false, NULL)->t_data;
 
-			gone = was_deleted(row, since);
-			if (gone == was_made(row, since))
+			if (gone != was_deleted(row, since) || gone == was_made(row, since))
 				continue;
 		}
 		caller = MemoryContextSwitchTo(row_context);
@@ -158,12 +159,16 @@ mgrepl_capture_contents(Relation rel, CommandId since)
 	MG_RUN_AS(rel->rd_rel->relowner, MG_RUN_RESTRICTED);
 	{
 		if (since != InvalidCommandId && rel->rd_tableam == GetHeapamTableAmRoutine())
-			capture_rows(rel, SnapshotAny, since);
+		{
+			/* PostgreSQL deletes first, and a logical consumer with a key depends on that order. */
+			capture_rows(rel, SnapshotAny, since, true);
+			capture_rows(rel, SnapshotAny, since, false);
+		}
 		else
 		{
 			mgrepl_capture_contents_begin(rel);
 			PushActiveSnapshot(GetLatestSnapshot());
-			capture_rows(rel, GetActiveSnapshot(), InvalidCommandId);
+			capture_rows(rel, GetActiveSnapshot(), InvalidCommandId, false);
 			PopActiveSnapshot();
 			capture_end_of_rows();
 		}

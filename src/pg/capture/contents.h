@@ -19,6 +19,9 @@
  *
  * `since`: only the rows that this transaction has deleted or inserted from that
  * command on, to change the same ones elsewhere; InvalidCommandId: all.
+ *
+ * Logical decoding on other nodes reports the rows as insertions, unless the writeset has emptied
+ * the table before.  So for a rewrite, call mgrepl_capture_contents_begin() first.
  */
 extern void mgrepl_capture_contents(Relation rel, CommandId since);
 

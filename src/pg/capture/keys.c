@@ -910,11 +910,10 @@ mgrepl_keys_same(Relation rel, AttrNumber attnum, TupleTableSlot *old, TupleTabl
 		return old->tts_isnull[at] && new->tts_isnull[at];
 	if (att->attbyval)
 		return a == b;
-	/* The same out-of-line value: no need to fetch it. */
-	if (att->attlen == -1 &&
-		VARATT_IS_EXTERNAL_ONDISK(DatumGetPointer(a)) && VARATT_IS_EXTERNAL_ONDISK(DatumGetPointer(b)) &&
-		memcmp(DatumGetPointer(a), DatumGetPointer(b), VARSIZE_EXTERNAL(DatumGetPointer(a))) == 0)
-		return true;
+
+	/* For heap_update(), an out-of-line value has changed unless the row has kept its pointer. */
+	if (att->attlen == -1 && VARATT_IS_EXTERNAL_ONDISK(DatumGetPointer(a)))
+		return datumIsEqual(a, b, false, att->attlen);
 	return datum_image_eq(a, b, false, att->attlen);
 }
 

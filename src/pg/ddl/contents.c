@@ -428,7 +428,7 @@ capture_whole(Relation rel)
 
 /*
  * SET UNLOGGED leaves every node the rows, SET LOGGED gives all nodes those of this one.  A table that has become
- * logged is emptied twice, as the others are: that tells an applier that its rows are no news (pg/apply/many.c).
+ * logged is emptied twice, as the others are: that tells an applier that its rows are a rewrite (pg/apply/many.c).
  */
 void
 mgrepl_ddl_capture_altered(Oid relid, List *tables)
@@ -479,6 +479,7 @@ written_by_script(void)
 /*
  * The script has run everywhere, and may have drawn random numbers.  Who writes to a table
  * that it has written to, on whichever node, waits or makes way (cover_locked_tables).
+ * Each node's logical decoding has reported the script's own changes, so these rows are a rewrite.
  */
 void
 mgrepl_ddl_capture_scripted(void)
@@ -501,7 +502,10 @@ mgrepl_ddl_capture_scripted(void)
 
 		if ((rel->rd_rel->relkind == RELKIND_RELATION || (rel->rd_rel->relkind == RELKIND_MATVIEW && rel->rd_rel->relispopulated)) &&
 			(RelationGetNumberOfBlocks(rel) > 0 || !mgrepl_ddl_is_new(lfirst_oid(lc))))
+		{
+			mgrepl_capture_contents_begin(rel);
 			mgrepl_capture_contents(rel, InvalidCommandId);
+		}
 		table_close(rel, NoLock);
 	}
 }
@@ -512,7 +516,12 @@ mgrepl_ddl_capture_contents(Oid relid, CommandId since)
 	Relation	rel = table_open(relid, AccessShareLock);
 
 	if (rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT && since == InvalidCommandId)
+	{
+		/* REFRESH is a rewrite, and so is CREATE MATERIALIZED VIEW from PostgreSQL 17 on. */
+		if (rel->rd_rel->relkind == RELKIND_MATVIEW && MgFileIsReplaced(rel))
+			mgrepl_capture_contents_begin(rel);
 		capture_whole(rel);
+	}
 	else if (rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT)
 		mgrepl_capture_contents(rel, since);
 	table_close(rel, NoLock);

@@ -647,7 +647,7 @@ run_truncate(TruncateStmt *stmt)
 			else
 				relids = foreach_delete_current(relids, lc);
 		}
-		mgrepl_ddl_empty(relids, stmt->restart_seqs);
+		mgrepl_ddl_empty(relids, stmt->behavior, stmt->restart_seqs);
 	}
 	MG_END_RUN();
 }

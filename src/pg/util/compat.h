@@ -253,7 +253,8 @@ MgReindexIndex(Oid index)
 
 /* ---- statements ---- */
 #if PG_VERSION_NUM >= 160000
-#define MgTruncate(rels, relids, logged, restart)	ExecuteTruncateGuts((rels), (relids), (logged), DROP_RESTRICT, (restart), false)
+#define MgTruncate(rels, relids, logged, behavior, restart) \
+	ExecuteTruncateGuts((rels), (relids), (logged), (behavior), (restart), false)
 #define MgAllSettings(n)	get_guc_variables(n)
 #define MgIsOwner(relid, role)	object_ownercheck(RelationRelationId, (relid), (role))
 #define MgOwnsDatabase(oid, role)	object_ownercheck(DatabaseRelationId, (oid), (role))
@@ -265,7 +266,8 @@ MgReindexIndex(Oid index)
 	object_aclcheck(ProcedureRelationId, (oid), (role), (mode))
 #define MgAttrMapByName(in, out)	build_attrmap_by_name((in), (out), false)
 #else
-#define MgTruncate(rels, relids, logged, restart)	ExecuteTruncateGuts((rels), (relids), (logged), DROP_RESTRICT, (restart))
+#define MgTruncate(rels, relids, logged, behavior, restart) \
+	ExecuteTruncateGuts((rels), (relids), (logged), (behavior), (restart))
 #define MgIsOwner(relid, role)	pg_class_ownercheck((relid), (role))
 #define MgOwnsDatabase(oid, role)	pg_database_ownercheck((oid), (role))
 #define MgAllSettings(n)	(*(n) = GetNumConfigOptions(), get_guc_variables())
@@ -545,18 +547,19 @@ MgIdentitySequence(Oid relid, AttrNumber column, bool missing_ok)
 
 /* The present transaction has made the relation's file. */
 #if PG_VERSION_NUM >= 160000
-#define MgFileIsNew(rel)	((rel)->rd_createSubid != InvalidSubTransactionId || (rel)->rd_firstRelfilelocatorSubid != InvalidSubTransactionId)
+#define MgFileIsReplaced(rel)	((rel)->rd_firstRelfilelocatorSubid != InvalidSubTransactionId)
 #define MgSequenceRecordFile(record, rel)	((record).locator = (rel)->rd_locator)
 #define MgCheckInsert(pstate, table, columns) \
 	((table)->p_perminfo->requiredPerms = ACL_INSERT, (table)->p_perminfo->insertedCols = (columns), \
 	 (void) ExecCheckPermissions((pstate)->p_rtable, list_make1((table)->p_perminfo), true))
 #else
-#define MgFileIsNew(rel)	((rel)->rd_createSubid != InvalidSubTransactionId || (rel)->rd_firstRelfilenodeSubid != InvalidSubTransactionId)
+#define MgFileIsReplaced(rel)	((rel)->rd_firstRelfilenodeSubid != InvalidSubTransactionId)
 #define MgSequenceRecordFile(record, rel)	((record).node = (rel)->rd_node)
 #define MgCheckInsert(pstate, table, columns) \
 	((table)->p_rte->requiredPerms = ACL_INSERT, (table)->p_rte->insertedCols = (columns), \
 	 (void) ExecCheckRTPerms((pstate)->p_rtable, true))
 #endif
+#define MgFileIsNew(rel)	((rel)->rd_createSubid != InvalidSubTransactionId || MgFileIsReplaced(rel))
 
 /* sequence_copy.c: what COPY evaluates for a column (its index), NULL if nothing.  From 16 on also for one that is in the list: DEFAULT '\\D'. */
 #include "commands/copyfrom_internal.h"

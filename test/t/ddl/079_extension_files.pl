@@ -7,6 +7,7 @@ use warnings;
 
 use MgNetns;
 use MgCluster;
+use MgStream;
 use Test::More;
 
 plan skip_all => MgNetns::reason() if MgNetns::reason();
@@ -119,7 +120,9 @@ PostgreSQL::Test::Utils::append_to_file("$tmp/files/numbered--1--2.sql", 'INSERT
 PostgreSQL::Test::Utils::append_to_file("$tmp/files/parts.control", "default_version = '1'\n");
 PostgreSQL::Test::Utils::append_to_file("$tmp/files/parts--1.sql", 'CREATE TYPE part AS (i int)');
 PostgreSQL::Test::Utils::append_to_file("$tmp/files/parts--1--2.sql", 'ALTER TYPE part ADD ATTRIBUTE j int');
+$c->node($_)->append_conf('postgresql.conf', $MgStream::conf) for $c->all;
 restart_with_own_files($_) for 2, 1;
+MgStream::create($c);
 $c->sql(1, 'CREATE EXTENSION seeded; INSERT INTO seeds VALUES (gen_random_uuid())');
 $c->settle;
 is($c->sql(2, 'SELECT string_agg(id::text, $$ $$ ORDER BY id) FROM seeds'), $c->sql(1, 'SELECT string_agg(id::text, $$ $$ ORDER BY id) FROM seeds'), 'the rows of an extension are the same');
@@ -127,6 +130,12 @@ $c->sql(2, 'CREATE TABLE users_own (id int PRIMARY KEY, r float8); INSERT INTO u
 $c->settle;
 my $seeds = q{SELECT string_agg(r::text, ' ' ORDER BY r) FROM (SELECT r FROM seeds UNION ALL SELECT r FROM users_own UNION ALL SELECT r FROM more_seeds UNION ALL SELECT r FROM seen) t};
 is($c->sql(1, $seeds), $c->sql(2, $seeds), 'and what its next version writes to tables that are there');
+for my $i ($c->all)
+{
+	is(join(' ', map { /^table public\.(?:seeds|users_own): (\w)/mg } MgStream::transactions($c, $i)),
+		'I I I I I I I U U I', "logical decoding on node $i reports each change of the scripts once");
+	$c->sql($i, q{SELECT pg_drop_replication_slot('stream')});
+}
 
 # Its processes (pg_cron) may keep what they have read until the table is invalidated, as plans are.
 my $keeper = $c->session(1);

@@ -488,7 +488,7 @@ spare_expressions(Relation rel)
  * fire.  The change of the storage makes the entries anew.
  */
 void
-mgrepl_ddl_empty(List *relids, bool restart_sequences)
+mgrepl_ddl_empty(List *relids, DropBehavior behavior, bool restart_sequences)
 {
 	List	   *logged = NIL;
 	List	   *rels = NIL;
@@ -521,7 +521,7 @@ mgrepl_ddl_empty(List *relids, bool restart_sequences)
 	}
 	foreach(lc, rels)
 		mgrepl_cache_hide_truncate_triggers(lfirst(lc));
-	MgTruncate(rels, relids, logged, restart_sequences);
+	MgTruncate(rels, relids, logged, behavior, restart_sequences);
 	foreach(lc, rels)
 		table_close((Relation) lfirst(lc), NoLock);
 	CommandCounterIncrement();

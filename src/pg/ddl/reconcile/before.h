@@ -13,9 +13,9 @@
 
 /*
  * Takes all rows out of these tables, which are locked, and of those that refer to them; no trigger
- * fires.
+ * fires.  "behavior" only decides what logical decoding reports.
  */
-extern void mgrepl_ddl_empty(List *relids, bool restart_sequences);
+extern void mgrepl_ddl_empty(List *relids, DropBehavior behavior, bool restart_sequences);
 
 /* Of this one alone, whatever refers to it and whoever reads it; the table must not be open. */
 extern void mgrepl_ddl_empty_files(Oid relid);
