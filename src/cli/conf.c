@@ -12,7 +12,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cli/server.h"
@@ -289,45 +288,6 @@ conf_create(const char *path, const char *heading, const conf *settings)
 	return good;
 }
 
-/* Appends the lines of `old`, and turns those that set one of the settings into comments. */
-static bool
-append_without(char *to, size_t cap, const char *old, const conf *settings)
-{
-	bool		good = true;
-
-	while (good && *old != '\0')
-	{
-		int			len = (int) strcspn(old, "\n");
-
-		good = cli_append(to, cap, "%s%.*s\n", is_dropped(old, settings, false) ? "#" : "", len, old);
-		old += len + (old[len] != '\0');
-	}
-	return good;
-}
-
-bool
-conf_prepend(const char *path, const conf *settings)
-{
-	struct stat st = {.st_mode = 0600};
-	bool		exists = lstat(path, &st) == 0;
-	char	   *old = cli_read_file(path);
-	char	   *fresh = calloc(2, CLI_FILE_MAX);
-
-	/* A link, or a read-only or another user's file, is managed by other means. */
-	bool		good = (!exists || (S_ISREG(st.st_mode) && st.st_uid == geteuid() && access(path, W_OK) == 0)) &&
-		old != NULL && fresh != NULL &&
-		cli_append(fresh, CLI_FILE_MAX, "# Copied from another node or a backup by mgreplctl.  Later lines override these.\n") &&
-		put_settings(fresh, CLI_FILE_MAX, settings) && cli_append(fresh, CLI_FILE_MAX, "\n") &&
-		append_without(fresh, 2 * CLI_FILE_MAX, old, settings) &&
-		cli_write_file(path, fresh, strlen(fresh), 0600);
-
-	if (good)
-		(void) chmod(path, st.st_mode & 0777);
-	free(old);
-	free(fresh);
-	return good;
-}
-
 bool
 conf_has_main_file(const char *directory)
 {
@@ -345,7 +305,6 @@ write_missing(const char *directory)
 		const char *name;
 		const char *text;
 	}			files[] = {
-		{"postgresql.conf", "# The settings of this node are in postgresql.auto.conf, where mgreplctl wrote them.\n"},
 		{"pg_hba.conf", "# TYPE  DATABASE     USER  ADDRESS       METHOD\n"
 			"local   all          all                 peer\n"
 			"host    all          all   127.0.0.1/32  scram-sha-256\n"

@@ -46,12 +46,6 @@ extern void conf_free(conf *c);
  */
 extern bool conf_read(const char *path, conf *to);
 
-/*
- * Puts the settings at the top of a file, which need not exist, and turns its own lines for them into
- * comments.  False: it is unchanged.
- */
-extern bool conf_prepend(const char *path, const conf *settings);
-
 /* Replaces a file by one that other users cannot read.  False: the error has been reported. */
 extern bool conf_create(const char *path, const char *heading, const conf *settings);
 

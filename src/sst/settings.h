@@ -19,9 +19,6 @@
 #define MG_SEAL_PREFIX	"mgrepl-sealed:"
 #define MG_SEAL_ROLE	"mgrepl_secrets"
 
-/* Ends each line of pg_hba.conf that comes from mgrepl.hba_rules. */
-#define MG_HBA_RULE_MARK " # managed by mgreplctl hba"
-
 /* Both return false for NULL. */
 extern bool mg_value_is_sealed(const char *value);
 extern bool mg_entry_is_sealed(const char *entry);

@@ -8,7 +8,7 @@
 
 #include <unistd.h>
 
-#include "cli/inherit.h"
+#include "cli/effective.h"
 #include "cli/join/member.h"
 #include "cli/join/session.h"
 #include "sst/inherited_file.h"
@@ -63,7 +63,7 @@ use_debian_files(join_plan *p)
 
 	for (size_t i = 0; i < lengthof(unused); i++)
 		(void) unlink(cli_server_path(&p->node.server, unused[i], path));
-	cli_inherit_file(&p->node.server, path);
+	cli_effective_file(&p->node.server, path);
 	return cli_place_save_file(&p->place, path) &&
 		cli_place_save_file(&p->place, mg_inherited_path(path, inherited));
 }

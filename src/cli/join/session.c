@@ -1,13 +1,13 @@
 /*
  * cli/join/session.c - see session.h.
  */
+#include "cli/effective.h"
 #include "cli/join/session.h"
 
 #include <pwd.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cli/inherit.h"
 #include "sst/join_request.h"
 
 #define IDENT_MAP	"mgreplctl_join"
@@ -38,7 +38,7 @@ join_own_setting(const cli_server *server, const char *name, const char *fallbac
 	to[0] = '\0';
 	cli_find_program(server->bindir, "postgres", path);
 	cli_program_add(&program, (const char *const[]) {"-C", name, "-D", server->pgdata, NULL});
-	mg_program_add(&program, "--config_file=%s", cli_inherit_file(server, file));
+	mg_program_add(&program, "--config_file=%s", cli_effective_file(server, file));
 	return mg_program_run(&program) == 0 && to[0] != '\0' ? to : fallback;
 }
 
@@ -87,7 +87,7 @@ add_line(join_plan *p, const char *setting, const char *line)
 	char		path[CLI_PATH_MAX];
 	bool		is_inside;
 
-	if (!cli_inherit_lookup(&p->node.server, setting, path))
+	if (!cli_effective_value(&p->node.server, setting, path))
 		return false;
 	is_inside = path_is_prefix_of_path(p->node.server.pgdata, path);
 	return (is_inside || cli_place_save_file(&p->place, path)) && replace_marked_lines(path, line);
@@ -140,7 +140,7 @@ join_session_revoke(const join_plan *p)
 
 	cli_interrupted = 0;
 	for (size_t i = 0; i < lengthof(settings); i++)
-		if (!cli_inherit_lookup(&p->node.server, settings[i], path) ||
+		if (!cli_effective_value(&p->node.server, settings[i], path) ||
 			!replace_marked_lines(path, ""))
 			cli_hint("Remove the line of mgreplctl join from the %s.", settings[i]);
 	if (postmaster > 0)

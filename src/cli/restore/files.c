@@ -222,7 +222,7 @@ replace_missing_certificate(cli_restore *p)
 	char		name[CLI_PATH_MAX];
 	char		path[CLI_PATH_MAX];
 
-	if (!cli_inherit_lookup(server, "ssl_cert_file", name))
+	if (!cli_effective_value(server, "ssl_cert_file", name))
 		return false;
 	if (strcmp(name, "server.crt") == 0 ||
 		access(name[0] == '/' ? name : cli_server_path(server, name, path), R_OK) == 0)

@@ -21,6 +21,7 @@
 #include "host/os/clock.h"
 #include "host/os/statefile.h"
 #include "sst/data_files.h"
+#include "sst/inherited_file.h"
 
 #define DEFAULT_LOG_DIRECTORY	"pgsql_tmp.mgrepl"
 #define DEFAULT_LISTEN_ADDRESS	"127.0.0.1:" MG_DEFAULT_PORT
@@ -176,14 +177,14 @@ cli_local_node_examine(cli_restore *p, cli_local_node *local)
 {
 	char		main_file[CLI_PATH_MAX];
 
-	(void) cli_inherit_file(&p->node.server, main_file);
+	(void) cli_effective_file(&p->node.server, main_file);
 	if (p->backup == NULL ? !examine_restored_files(p, local, main_file) :
 		!examine_old_data(p, local, main_file))
 		return false;
 	local->config = local->scope == CLI_REPLACE_DATA ? &local->own : &p->saved;
 	return check_version(p) && choose_identity(p, local) &&
 		(local->scope == CLI_REPLACE_DATA ? check_arguments(&p->node.server) :
-		 cli_inherit_check_saved(&p->saved, &p->node));
+		 cli_saved_check(&p->saved, &p->node));
 }
 
 /* ---- configuration ---- */
@@ -244,9 +245,8 @@ choose_addresses(cli_restore *p, const cli_local_node *local)
 static bool
 choose_archiving(cli_restore *p, const cli_local_node *local)
 {
-	if (local->is_backed_up)
-		return take_from_backup(p, "mgrepl.weight");
-	if (strcmp(cli_saved_get(&p->saved, "archive_mode", "off"), "off") == 0 ||
+	if (local->is_backed_up ||
+		strcmp(cli_saved_get(&p->saved, "archive_mode", "off"), "off") == 0 ||
 		conf_get(&p->node.settings, "archive_command") != NULL)
 		return true;
 	cli_say("archive_mode is off here: configure a separate archive for this node");
@@ -259,9 +259,11 @@ configure_from_backup(cli_restore *p, cli_local_node *local)
 	cli_setup  *node = &p->node;
 	const cli_server *server = &node->server;
 	char		path[CLI_PATH_MAX];
+	char		inherited[MG_PATH_BYTES_MAX];
 
 	if (cli_server_is_debian(server) &&
-		(local->main_conf = cli_read_file(cli_inherit_file(server, path))) == NULL)
+		((local->main_conf = cli_read_file(cli_effective_file(server, path))) == NULL ||
+		 (local->inherited_conf = cli_read_file(mg_inherited_path(path, inherited))) == NULL))
 		return false;
 	return (cli_server_is_debian(server) ? cli_setup_default(node, "port", server->debian.port) :
 			take_from_backup(p, "port")) &&
@@ -292,21 +294,29 @@ cli_local_node_configure(cli_restore *p, cli_local_node *local)
 	return local->auto_conf != NULL;
 }
 
+/* An empty text stands for a file that did not exist. */
+static void
+put_back(const char *path, const char *text)
+{
+	char	   *present = text != NULL ? cli_read_file(path) : NULL;
+	struct stat st;
+
+	if (present != NULL && strcmp(present, text) != 0 &&
+		(stat(path, &st) != 0 ||
+		 !(text[0] == '\0' ? unlink(path) == 0 :
+		   cli_write_file(path, text, strlen(text), st.st_mode & 0777))))
+		cli_error("could not restore file \"%s\": %s", path, strerror(errno));
+	free(present);
+}
+
 void
 cli_local_node_revert(const cli_restore *p, const cli_local_node *local)
 {
 	char		path[CLI_PATH_MAX];
-	char	   *present;
-	struct stat st;
+	char		inherited[MG_PATH_BYTES_MAX];
 
-	if (local->main_conf == NULL)
-		return;
-	present = cli_read_file(cli_inherit_file(&p->node.server, path));
-	if (present != NULL && strcmp(present, local->main_conf) != 0 &&
-		(stat(path, &st) != 0 ||
-		 !cli_write_file(path, local->main_conf, strlen(local->main_conf), st.st_mode & 0777)))
-		cli_error("could not restore file \"%s\": %s", path, strerror(errno));
-	free(present);
+	put_back(cli_effective_file(&p->node.server, path), local->main_conf);
+	put_back(mg_inherited_path(path, inherited), local->inherited_conf);
 }
 
 /* ---- the end of the isolation ---- */

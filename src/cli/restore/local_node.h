@@ -21,6 +21,7 @@ typedef struct cli_local_node
 	cli_wal_name old_wal;		/* the last WAL file of the old data */
 	char	   *auto_conf;		/* postgresql.auto.conf without the isolation */
 	char	   *main_conf;		/* Debian's postgresql.conf before it was edited, or NULL */
+	char	   *inherited_conf; /* the same for MG_INHERITED_FILE */
 } cli_local_node;
 
 /*

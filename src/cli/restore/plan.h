@@ -4,7 +4,7 @@
 #ifndef MG_CLI_RESTORE_PLAN_H
 #define MG_CLI_RESTORE_PLAN_H
 
-#include "cli/inherit.h"
+#include "cli/effective.h"
 #include "cli/restore/saved.h"
 
 #define CLI_WAL_NAME_LENGTH		24

@@ -10,7 +10,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "cli/inherit.h"
+#include "cli/effective.h"
 #include "sst/data_files.h"
 #include "sst/inherited_file.h"
 #include "sst/setting_table.h"
@@ -133,7 +133,7 @@ check_one(const cli_setup *node, const char *name, const char *value)
 }
 
 bool
-cli_inherit_check_saved(const cli_saved *saved, const cli_setup *node)
+cli_saved_check(const cli_saved *saved, const cli_setup *node)
 {
 	const conf *files = &saved->files;
 	const conf *auto_conf = &saved->auto_conf;
@@ -199,7 +199,7 @@ compare(heir *h, const char *name, const char *value)
 	wanted = mg_program_last_line(&program);
 	if (result == REFUSED)
 		cli_error("could not read the setting %s: %s", name, wanted);
-	if (result == REFUSED || !cli_inherit_lookup(&h->node->server, name, effective))
+	if (result == REFUSED || !cli_effective_value(&h->node->server, name, effective))
 		return false;
 	if (strncmp(effective, wanted, sizeof(effective) - 1) == 0)
 		return true;
@@ -249,7 +249,7 @@ inherit_files(heir *h, bool is_same_node)
 	const conf *files = &h->saved->files;
 	const cli_server *server = &h->node->server;
 
-	(void) mg_inherited_path(cli_inherit_file(server, h->main_file), h->inherited_file);
+	(void) mg_inherited_path(cli_effective_file(server, h->main_file), h->inherited_file);
 	if (cli_server_is_debian(server) ? !conf_read(h->main_file, &h->lines) :
 		!conf_create(h->main_file, "", &h->lines))
 		return false;

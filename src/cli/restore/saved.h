@@ -20,7 +20,7 @@ extern bool cli_saved_read(const char *directory, const char *main_file, cli_sav
 extern const char *cli_saved_get(const cli_saved *saved, const char *name, const char *otherwise);
 
 /* Before the copy: can this machine take the settings that change results? */
-extern bool cli_inherit_check_saved(const cli_saved *saved, const cli_setup *node);
+extern bool cli_saved_check(const cli_saved *saved, const cli_setup *node);
 
 /*
  * Makes the copy in the data directory this node's, with node->settings in postgresql.auto.conf.

@@ -26,7 +26,7 @@
 #include "sst/login.h"
 #include "sst/settings.h"
 
-#define MARK			MG_HBA_RULE_MARK
+#define MARK			" # managed by mgreplctl hba"
 #define HEADING			"# Rules of the cluster. Edits of these lines are undone." MARK "\n"
 #define BLANKS			" \t"
 #define RULES_BYTES_MAX	32768

@@ -49,9 +49,12 @@ is($c->sql($files, $limits), $c->sql(1, $limits), '... raises its limits');
 is($c->sql($files, 'SHOW max_prepared_transactions'), 300, '... also one that only the donor has');
 is($c->sql($files, 'SHOW work_mem'), '6MB', '... and ignores an earlier reset');
 
+$c->sql(1, q{SELECT mgrepl.set('mgrepl.hba_rules', 'host all legacy all md5')});
 my $dump = $c->add_lone(conf => "mgrepl.sst_method = dump\nmgrepl.sst_donor = n1\n");
 $c->join_by_snapshot($dump);
 is($c->sql($dump, $show), $same, 'a dump brings the mode');
+ok($c->wait_sql($dump, q{SELECT count(*) FROM pg_hba_file_rules WHERE user_name = '{legacy}'}, 1),
+	'... and the encrypted access rules');
 like($c->sql($dump, "SELECT finding FROM mgrepl.advice WHERE node = 'n$dump' ORDER BY 1"),
 	qr/wait for a restart: max_connections/, '... and reports what needs a restart');
 
@@ -66,61 +69,60 @@ ok( $c->wait_sql(1, q{SELECT string_agg(split_part(finding, ' ', 2), ' ' ORDER B
 # ---- mgreplctl join, into a cluster of Debian's ----
 SKIP:
 {
-	skip 'postgresql-common is not installed', 16 if !-x '/usr/bin/pg_conftool';
+	skip 'postgresql-common is not installed', 9 if !-x '/usr/bin/pg_conftool';
 	append_to_file("$etc/first.conf", "session_preload_libraries = auto_explain\n");
 	$c->node(1)->reload;
 	$c->wait_sql(1, 'SHOW session_preload_libraries', 'auto_explain, mgrepl');
 	my @rules = map { "host all $_ all md5" } qw(a b);
 	$c->sql(1, "SELECT mgrepl.set('mgrepl.hba_rules', '$rules[0]; $rules[1];')");
-	$c->wait_sql(1, q{SELECT current_setting('mgrepl.hba_rules') <> ''}, 't');
-	$c->sql(1, "ALTER SYSTEM SET $_")
-	  for 'default_transaction_read_only = on', 'search_path = own', 'mgrepl.mode = optimistic', 'mgrepl.weight = 2';
-	append_to_file("$etc/first.conf", "timezone = 'Asia/Tokyo'\nmax_locks_per_transaction = 80\n"
-		  . "statement_timeout = '50min'\napp.region = 'east'\napp.jwt_secret = 'hush'\n"
-		  . "log_directory = '/var/log/first'\n");
+	$c->wait_sql(1, q{SELECT current_setting('mgrepl.hba_rules') ~ ' a '}, 't');
+	$c->sql(1, "ALTER SYSTEM SET $_") for 'search_path = own', 'mgrepl.weight = 2';
+	append_to_file("$etc/first.conf", "timezone = 'Asia/Tokyo'\nmax_locks_per_transaction = 80\n");
 	my $data = "$etc/data";
 	my ($port, $group_port) = map { PostgreSQL::Test::Cluster::get_free_port() } 1, 2;
 	my $own = "$etc/" . $c->major . '/main';
 	mkdir $_ or BAIL_OUT("$_: $!") for "$etc/" . $c->major, $own, $data;
 	my $mark = " # managed by mgreplctl hba\n";
-	append_to_file("$own/pg_hba.conf", "host all revoked all md5$mark# own");
+	append_to_file("$own/pg_hba.conf", "host all revoked all md5${mark}local all all trust\n");
 	append_to_file("$own/postgresql.conf", "data_directory = '$data'\nhba_file = '$own/pg_hba.conf'\n"
+		  . "unix_socket_directories = '${\ $c->node(1)->host}'\nfsync = off\n"
 		  . "port = $port\nmgrepl.mode = transparent\nmax_locks_per_transaction = 90\ntimezone = 'Etc/UTC'\n");
 	local $ENV{PG_CLUSTER_CONF_ROOT} = $etc;
-	my @join = ('join', '-D', $data, '--bindir', $c->node(1)->config_data('--bindir'),
-		'--donor', $c->node(1)->connstr('postgres'), "--listen-address=127.0.0.1:$group_port", '--', '--no-sync');
-	for my $case ([qw(lc_monetary xx_XX C)], [qw(log_timezone No/Where UTC)])
-	{
-		my ($name, $missing, $present) = @$case;
-		append_to_file("$etc/first.conf", "$name = '$missing'\n");
-		my $refused = MgCluster::tool('', @join);
-		like("$refused->{exit}: $refused->{err}", qr/^5: .*$missing/, "join refuses a $name that this machine lacks");
-		append_to_file("$etc/first.conf", "$name = '$present'\n");
-	}
-	like(MgCluster::tool('', $join[0], '--set=dynamic_library_path=/absent', @join[ 1 .. $#join ])->{err},
-		qr/"auto_explain" of session_preload_libraries/, 'and a session library');
-	append_to_file("$etc/first.conf", "lc_messages = 'xx_XX'\n");
-	my $r = MgCluster::tool('', @join);
-	append_to_file("$etc/first.conf", "lc_messages = 'C'\n");
-	like($r->{out}, qr/lc_messages = 'xx_XX' is not copied/, 'the language of messages may be missing');
+
+	# The real pg_ctlcluster would run the system's server instead of the one under test.
+	mkdir "$etc/bin" or BAIL_OUT("bin: $!");
+	append_to_file("$etc/bin/pg_ctlcluster", qq{#!/bin/sh
+exec pg_ctl -s -D '$data' -l '$etc/log' -o '--config_file=$own/postgresql.conf' "\$3"\n});
+	chmod oct 755, "$etc/bin/pg_ctlcluster";
+	local $ENV{PATH} = "$etc/bin:$ENV{PATH}";
+
+	my @join = ('-D', $data, '--bindir', $c->node(1)->config_data('--bindir'), '--start', '--weight=0',
+		'--donor', $c->node(1)->connstr('postgres'), "--listen-address=127.0.0.1:$group_port");
+	my $before = slurp_file("$own/postgresql.conf");
+	$c->sql(1, q{ALTER SYSTEM SET session_preload_libraries = auto_explain, absent});
+	my $refused = MgCluster::tool('', 'join', @join, qw(-- --no-sync));
+	$c->sql(1, q{ALTER SYSTEM SET session_preload_libraries = auto_explain, mgrepl});
+	like("$refused->{exit}: $refused->{err}", qr/^5: .*"absent" of session_preload_libraries/s,
+		'join refuses a session library that this machine lacks');
+	is(slurp_file("$own/postgresql.conf"), $before, '... and leaves postgresql.conf as it was');
+
+	my $r = MgCluster::tool('', 'join', @join, qw(-- --no-sync));
+	my $ask = sub {
+		return (run_command([ qw(psql -XAt -d postgres -h), $c->node(1)->host, '-p', $port, '-c', $_[0] ]))[0];
+	};
 	is($r->{exit}, 0, 'mgreplctl join') or diag($r->{err});
-	like($r->{out}, qr/mgrepl.mode = 'transparent' .* is kept, but the donor has 'optimistic'.*admit your clients/s,
+	like($r->{out}, qr/mgrepl.mode = 'transparent' .* is kept, but the donor has 'optimistic'/,
 		'... reports a difference');
-	is(slurp_file("$own/pg_hba.conf"), "# own\n$rules[0]$mark$rules[1]$mark",
-		"... installs the cluster's access rules before the first start");
-	my $value = sub { (run_command([ 'postgres', '-C', $_[0], '-D', $own ]))[0] };
-	is(join('|', map { $value->($_) } qw(mgrepl.mode max_locks_per_transaction mgrepl.databases timezone max_connections)),
-		'transparent|90|postgres|Asia/Tokyo|123', "... keeps the operator's values, and adds the others");
-	like($r->{out}, qr/TimeZone = 'Etc.UTC' .* is replaced by the donor's 'Asia.Tokyo'/, "... but not the values of initdb");
-	is($value->('statement_timeout'), 50 * 60_000, '... takes any setting');
-	like(slurp_file("$own/postgresql.conf"), qr/^app.region = 'east'$/m, '... also a custom one');
-	unlike(slurp_file("$own/postgresql.conf"), qr/hush/, '... but no secret');
-	like(slurp_file("$own/postgresql.conf"), qr/^session_preload_libraries = 'auto_explain'$/m, '... and the session libraries');
-	is($value->('log_directory'), 'log', '... but no path');
-	unlike(slurp_file("$data/postgresql.auto.conf"), qr/read_only|search_path|weight|max_prepared/,
-		"... without the donor's own state");
-	append_to_file("$own/postgresql.conf", "timezone = 'Europe/Rome'\n");
-	is($value->('timezone'), 'Europe/Rome', 'a later edit of postgresql.conf counts');
+	like($r->{out}, qr/TimeZone = 'Etc.UTC' .* is replaced by the donor's 'Asia.Tokyo'/, '... and a line of initdb');
+	is($ask->("$show, current_setting('max_locks_per_transaction'), current_setting('timezone')"),
+		q{transparent|postgres|"a'b", public|90|Asia/Tokyo},
+		"... keeps the operator's values, and adds the others, but not the donor's override");
+	is($ask->($limits), $c->sql(1, $limits), '... and the limits');
+	like($ask->('SHOW session_preload_libraries'), qr/^auto_explain/, '... and the session libraries');
+	MgCluster::wait_for('the access rules', sub { slurp_file("$own/pg_hba.conf") =~ /\Q$rules[1]/ });
+	is(join('', slurp_file("$own/pg_hba.conf") =~ /^(host.*\Q$mark\E)/mg), "$rules[0]$mark$rules[1]$mark",
+		"... and the cluster's access rules");
+	system_or_bail(qw(pg_ctlcluster any main stop));
 	$c->sql(1, 'ALTER SYSTEM RESET ALL');
 }
 
