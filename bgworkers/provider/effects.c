@@ -29,6 +29,7 @@
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
 #include "pg/shortcut/recent_writes.h"
+#include "pg/sst/newcomer.h"
 #include "pg/util/guc.h"
 
 #define LINES_KEPT			16
@@ -516,6 +517,7 @@ mgrepl_provider_on_effect(void *arg, const mg_effect *e, const char *text, const
 		case MG_FX_SNAPSHOT:
 			mgrepl_log_volume_claim();
 			mgrepl_me.evicted = true;
+			mgrepl_newcomer_note(&mgrepl_me.position.uuid, mg_node_offer(mgrepl_me.node));
 			mgrepl_provider_order_snapshot(e->ok, text, hint);
 			break;
 		case MG_FX_ANSWER:

@@ -6,6 +6,9 @@
  *
  * mgrepl.rebuild() must still work, because a copy can be faster than a rebuild of the indexes.
  * A forced join applies nothing either.
+ *
+ * A newcomer (pg/sst/newcomer.h) also waits here while it has closed a database.  As a voter it
+ * would stall at the first change there, and two such nodes could stop the cluster.
  */
 #include "postgres.h"
 
@@ -19,6 +22,7 @@
 #include "host/os/clock.h"
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
+#include "pg/sst/newcomer.h"
 #include "pg/sst/own_fit.h"
 #include "pg/sst/swap.h"
 #include "pg/start/check.h"
@@ -74,13 +78,44 @@ mgrepl_provider_accept_commands(void)
 }
 
 static void
-show_checking(void)
+show_reason(const char *reason)
 {
 	LWLockAcquire(mgrepl_shared->status_lock, LW_EXCLUSIVE);
-	strlcpy(mgrepl_shared->state_reason, "checking whether this server fits its data",
-			sizeof(mgrepl_shared->state_reason));
+	strlcpy(mgrepl_shared->state_reason, reason, sizeof(mgrepl_shared->state_reason));
 	LWLockRelease(mgrepl_shared->status_lock);
 }
+
+/* ---- newcomers ---- */
+
+static bool
+forced_bootstrap_is_asked(void)
+{
+	return mgrepl_provider_command_is_pending() &&
+		mgrepl_shared->command.kind == MG_COMMAND_BOOTSTRAP &&
+		mgrepl_shared->command.argument[0] != '\0';
+}
+
+/* If a database is closed, reports that as the failure of the state transfer, and returns true. */
+static bool
+newcomer_has_failed(MgFinding *finding)
+{
+	const char *remedy;
+
+	if (mgrepl_condition_findings(MG_COND_UNFIT, finding, 1) == 0 || forced_bootstrap_is_asked())
+		return false;
+	if (mgrepl_condition_is_raised(MG_COND_TRANSFER_FAILED))
+		return true;
+	remedy = "Correct the cause on this machine. If it lies in the data, correct it on a member, "
+		"and then call mgrepl.rebuild() here.";
+	show_reason(finding->detail);
+	if (!transfer_is_running())
+		mgrepl_transfer_fail(finding->detail, remedy);
+	(void) mgrepl_condition_raise(MG_COND_TRANSFER_FAILED,
+								  (MgEvidence) {.detail = finding->detail,.remedy = remedy});
+	return true;
+}
+
+/* ---- the wait ---- */
 
 /* Logs each failure of the self-test once, and only the first index. */
 static void
@@ -122,14 +157,19 @@ bool
 mgrepl_provider_wait_until_fit(void)
 {
 	MgFinding	logged = {.condition = MG_COND_NONE};
+	bool		is_new = mgrepl_newcomer_has(&mgrepl_me.position.uuid);
 
 	mgrepl_condition_unblock_start();
-	show_checking();
-	while (!mgrepl_fit_poll())
+	show_reason("checking whether this server fits its data");
+	for (;;)
 	{
 		MgFinding	finding;
-		bool		has_failed = mgrepl_condition_find(MG_COND_SELF_TEST, InvalidOid, &finding);
+		bool		has_passed = mgrepl_fit_poll();
+		bool		has_failed = has_passed ? is_new && newcomer_has_failed(&finding) :
+			mgrepl_condition_find(MG_COND_SELF_TEST, InvalidOid, &finding);
 
+		if (has_passed && !has_failed)
+			break;
 		if (has_failed || mgrepl_condition_find(MG_COND_REINDEXING, InvalidOid, &finding))
 		{
 			log_change(&finding, &logged);
@@ -148,6 +188,11 @@ mgrepl_provider_wait_until_fit(void)
 			refuse_command(&finding);
 		mgrepl_provider_waive_turn();
 		wait_for_checker();
+	}
+	if (is_new && !is_unfit)
+	{
+		mgrepl_newcomer_end();
+		(void) mgrepl_condition_clear(MG_COND_TRANSFER_FAILED);
 	}
 	mgrepl_me.now = mg_clock_monotonic_us();
 	return !is_unfit || has_diverged();

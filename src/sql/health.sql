@@ -80,6 +80,13 @@ GRANT EXECUTE ON FUNCTION mgrepl.check_donors() TO pg_monitor, mgrepl_admin;
 COMMENT ON FUNCTION mgrepl.check_donors() IS
 'makes the checks of a state transfer from each other member, and copies nothing; error is null on success';
 
+-- No REVOKE: the function requires the REPLICATION attribute.
+CREATE FUNCTION mgrepl.lacks_need(requirement text, name text, detail text) RETURNS boolean
+LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_lacks_need';
+COMMENT ON FUNCTION mgrepl.lacks_need(text, text, text) IS
+'internal: tells a joiner whether this machine also lacks a file or locale that the data needs';
+
 CREATE FUNCTION mgrepl.check_donor(sql_address text) RETURNS TABLE (error text, hint text)
 LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE
 AS 'MODULE_PATHNAME', 'mgrepl_check_donor';

@@ -423,9 +423,24 @@ has_row(PGconn *conn, const char *sql, const char *parameter)
 	return found;
 }
 
+/* A donor of release 1.7 has no such function, and so gives no row. */
+static bool
+donor_says_it_lacks(PGconn *donor, const char *kind, const char *name, const char *detail)
+{
+	char	   *quoted = PQescapeLiteral(donor, detail, strlen(detail));
+	char		sql[SQL_BYTES];
+	bool		lacks = quoted != NULL &&
+		snprintf(sql, sizeof(sql), "SELECT WHERE mgrepl.lacks_need('%s', $1, %s)",
+				 kind, quoted) < (int) sizeof(sql) && has_row(donor, sql, name);
+
+	PQfreemem(quoted);
+	return lacks;
+}
+
 /*
- * Does the donor serve without meeting this need either?  That is known for an extension and its
- * library, and for the need that a condition of the donor names.
+ * Does the donor serve without meeting this need either?  Its conditions also name a library that
+ * exists but cannot be loaded.  For a donor of release 1.7, they and its list of packages are the
+ * only evidence.
  */
 static bool
 donor_lacks(PGconn *donor, const PGresult *needs, int row, const mg_trouble *trouble)
@@ -445,7 +460,8 @@ donor_lacks(PGconn *donor, const PGresult *needs, int row, const mg_trouble *tro
 	if (strncmp(owner, "extension", strlen("extension")) == 0 &&
 		has_row(donor, no_package_sql, owner))
 		return true;
-	return has_row(donor, reported_sql, trouble->error);
+	return has_row(donor, reported_sql, trouble->error) ||
+		donor_says_it_lacks(donor, kind, PQgetvalue(needs, row, 2), PQgetvalue(needs, row, 3));
 }
 
 /* "donor" is in the main database, and "conn" in the one that is checked. */

@@ -22,6 +22,9 @@
 	" UNION SELECT attcollation FROM pg_attribute" \
 	" WHERE attrelid >= 16384 AND attcollation NOT IN (0, 100) AND NOT attisdropped)"
 
+/* Follows the remedy for a need of the server's own data. */
+#define MG_FIT_OR_DROP	"Alternatively, drop the objects that need it."
+
 /*
  * The server that is checked.  A field that is 0 or NULL is unknown, and whatever depends on it
  * passes.  The server knows all fields, so its check at start finds the rest.

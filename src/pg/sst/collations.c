@@ -37,57 +37,31 @@
 #include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
 #include "pg/util/session.h"
-#include "sst/fit.h"
+#include "sst/stale.h"
 
 #define INCOMPLETE		"(incomplete rebuild)"
 #define LOCK_TIMEOUT	"60s"
 
-/*
- * The stale collations that also meet a condition, with 100 for the default one.  PostgreSQL
- * records no version for template0.
- */
-#define STALE(condition) \
-	"(SELECT oid FROM pg_collation WHERE CASE WHEN collprovider <> 'd' AND (" condition ")" \
-	" THEN pg_collation_actual_version(oid) <> coalesce(collversion, '') END" \
-	" UNION ALL SELECT 100 FROM pg_database WHERE datname = current_database()" \
-	" AND datname <> 'template0'" \
-	" AND pg_database_collation_actual_version(oid) <> coalesce(datcollversion, ''))"
-
-#define WITH_STALE \
-	"WITH stale (oids) AS MATERIALIZED" \
-	" (SELECT array_agg(oid) FROM " STALE("oid IN " MG_FIT_USED_COLLATIONS) " s) "
-
 /* initdb imports hundreds of ICU collations.  Of the unused ones, one per version is opened. */
 static const char any_stale_sql[] =
-STALE("collprovider <> 'i' OR oid < 12000"
-	  " OR oid IN (SELECT refobjid FROM pg_depend WHERE refclassid = 'pg_collation'::regclass)"
-	  " OR oid IN (SELECT min(oid) FROM pg_collation WHERE collprovider = 'i'"
-	  " GROUP BY collversion)");
+MG_STALE("collprovider <> 'i' OR oid < 12000"
+		 " OR oid IN (SELECT refobjid FROM pg_depend WHERE refclassid = 'pg_collation'::regclass)"
+		 " OR oid IN (SELECT min(oid) FROM pg_collation WHERE collprovider = 'i'"
+		 " GROUP BY collversion)");
 
-static const char all_stale_sql[] = STALE("true");
-
-/*
- * The catalogs do not say which collations a function uses, so any expression or predicate counts.
- * Values of jsonb, composite and range types contain text although their columns have no collation.
- */
-#define AFFECTED_INDEXES \
-	WITH_STALE "SELECT indexrelid FROM stale, pg_index JOIN pg_class c ON c.oid = indexrelid" \
-	" WHERE oids IS NOT NULL AND indexrelid >= 16384 AND relkind = 'i' AND relpersistence <> 't'" \
-	" AND (indcollation::oid[] && oids OR indexprs IS NOT NULL OR indpred IS NOT NULL" \
-	" OR EXISTS (SELECT FROM pg_opclass o WHERE o.oid = ANY (indclass::oid[])" \
-	" AND (opcmethod = 403 AND opcintype = ANY ('{jsonb,record,anyarray}'::regtype[])" \
-	" OR opcintype = ANY ('{anyrange,anymultirange}'::regtype[])" \
-	" AND EXISTS (SELECT FROM pg_range WHERE rngcollation = ANY (oids)))))"
+static const char all_stale_sql[] = MG_STALE("true");
 
 /* Those that call functions come first, so that a failure usually leaves all indexes unchanged. */
 static const char valid_indexes_sql[] =
-AFFECTED_INDEXES " AND indisvalid ORDER BY indexprs IS NULL AND indpred IS NULL, 1";
+MG_WITH_STALE MG_AFFECTED_INDEXES
+" AND indisvalid ORDER BY indexprs IS NULL AND indpred IS NULL, 1";
 
-static const char unfinished_indexes_sql[] = AFFECTED_INDEXES " AND NOT indisvalid AND indisready";
+static const char unfinished_indexes_sql[] =
+MG_WITH_STALE MG_AFFECTED_INDEXES " AND NOT indisvalid AND indisready";
 
 /* Equality and hash values depend on the version only for a nondeterministic collation. */
 static const char partitions_sql[] =
-WITH_STALE "SELECT DISTINCT c.oid FROM stale, pg_partitioned_table JOIN pg_class p"
+MG_WITH_STALE "SELECT DISTINCT c.oid FROM stale, pg_partitioned_table JOIN pg_class p"
 " ON p.oid = partrelid AND p.relpersistence <> 't',"
 " pg_partition_tree(partrelid) t JOIN pg_class c ON c.oid = t.relid"
 " WHERE c.relkind = 'r' AND partcollation::oid[] && oids AND (partstrat = 'r' OR EXISTS"
@@ -135,6 +109,22 @@ mgrepl_collations_are_stale(void)
 }
 
 /* ---- checks that change nothing ---- */
+
+void
+mgrepl_collations_refuse_stale_indexes(void)
+{
+	begin();
+	if (SPI_connect() != SPI_OK_CONNECT ||
+		SPI_execute(MG_STALE_OBSTACLE_SQL, true, 0) != SPI_OK_SELECT)
+		elog(ERROR, "could not read the collation versions");
+	if (SPI_processed > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("%s", SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1)),
+				 errhint("%s", SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 2))));
+	SPI_finish();
+	commit();
+}
 
 /* The end of such a transaction is a writeset, which the node applies only after its start. */
 static void

@@ -13,6 +13,12 @@
 /* Is the default collation stale, or any other?  Takes a few milliseconds. */
 extern bool mgrepl_collations_are_stale(void);
 
+/*
+ * Raises an error, with the commands that repair it, if an index depends on a stale collation.
+ * This is the rule for data that is about to found a cluster; see sst/stale.h.
+ */
+extern void mgrepl_collations_refuse_stale_indexes(void);
+
 /* Called in a transaction, before index number "done" + 1 of "total" is rebuilt. */
 typedef void (*MgReindexProgress) (Oid index, int done, int total);
 

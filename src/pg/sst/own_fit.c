@@ -24,6 +24,7 @@
 #include "replication/slot.h"
 #include "storage/ipc.h"
 #include "storage/shmem.h"
+#include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/inval.h"
@@ -95,6 +96,8 @@ typedef struct Inspection
 	mg_trouble	trouble;		/* unless it is usable and meets its needs */
 } Inspection;
 
+PG_FUNCTION_INFO_V1(mgrepl_lacks_need);
+
 static Shared *shared;
 static MgWorkKind checker = {
 	.type = "mgrepl checker",.function = "mgrepl_fit_main",.limit = 1,
@@ -143,6 +146,27 @@ mgrepl_fit_here(void)
 	};
 }
 
+/*
+ * lacks_need(requirement text, name text, detail text) returns boolean, for a joiner.  The caller
+ * chooses the name, so no library is loaded.
+ */
+Datum
+mgrepl_lacks_need(PG_FUNCTION_ARGS)
+{
+	mg_here		here = mgrepl_fit_here();
+	mg_trouble	trouble;
+
+	if (!superuser() && !has_rolreplication(GetUserId()))
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("permission denied for function lacks_need"),
+				 errhint("The role needs the REPLICATION attribute.")));
+	here.is_server = false;
+	PG_RETURN_BOOL(!mg_fit_meets(&here, "", text_to_cstring(PG_GETARG_TEXT_PP(0)),
+								 text_to_cstring(PG_GETARG_TEXT_PP(1)),
+								 text_to_cstring(PG_GETARG_TEXT_PP(2)), &trouble));
+}
+
 /* ---- the provider ---- */
 
 bool
@@ -153,7 +177,10 @@ mgrepl_fit_poll(void)
 	bool		is_due;
 	bool		has_passed;
 
-	if (shared->has_passed && (mgrepl_conditions_raised() & rechecked) == 0)
+	/* The findings of a bootstrap in progress concern databases that the checker does not list. */
+	if (shared->has_passed &&
+		((mgrepl_conditions_raised() & rechecked) == 0 ||
+		 pg_atomic_read_u32(&mgrepl_shared->clustered) != MG_CLUSTERED_YES))
 		return true;
 	is_running = mgrepl_work_is_running(&checker);
 	LWLockAcquire(mgrepl_shared->status_lock, LW_EXCLUSIVE);
@@ -216,11 +243,14 @@ void
 mgrepl_fit_inspect_here(void)
 {
 	Inspection	result = {.database = MyDatabaseId,.is_usable = true};
+	bool		is_clustered = pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES;
 
 	result.meets_needs = meets_needs(&result.trouble);
+	if (!result.meets_needs)
+		strlcat(result.trouble.hint, " " MG_FIT_OR_DROP, sizeof(result.trouble.hint));
 	if (!shared->has_passed)
 		mgrepl_ddl_drop_left_over_here();
-	if (!shared->has_passed || is_closed(MyDatabaseId))
+	if (!shared->has_passed || is_closed(MyDatabaseId) || !is_clustered)
 		result.is_stale = mgrepl_collations_are_stale();
 	mgrepl_visit_send(mgrepl_visit_caller(), &result, sizeof(result));
 }
@@ -238,6 +268,12 @@ show_progress(Oid index, int done, int total)
 						   "\"%s\" in database \"%s\" (%d of %d)", get_rel_name(index),
 						   get_database_name(MyDatabaseId), done + 1, total)
 	});
+}
+
+void
+mgrepl_fit_refuse_stale_here(void)
+{
+	mgrepl_collations_refuse_stale_indexes();
 }
 
 void
@@ -510,7 +546,7 @@ mgrepl_fit_forecast(bool is_thorough)
 	return findings;
 }
 
-/* ---- the checker ---- */
+/* ---- the check of a start ---- */
 
 /* Returns NULL, or the error. */
 static const ErrorData *
@@ -526,7 +562,9 @@ remedy_for(const ErrorData *error)
 {
 	if (error->sqlerrcode == ERRCODE_UNIQUE_VIOLATION ||
 		error->sqlerrcode == ERRCODE_EXCLUSION_VIOLATION)
-		return "Remove the conflicting rows, which the server log names.";
+		return "Remove the conflicting rows, which the server log names. If all nodes have closed "
+			"the database, do that on each one, with mgrepl.dirty_reads = on and "
+			"mgrepl.replicate = off.";
 	if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION)
 		return "Correct the index's function or its owner's search_path, or drop the index. Do "
 			"that on each node, after SET mgrepl.replicate = off.";
@@ -597,6 +635,65 @@ check_databases(void)
 	if (pg_atomic_read_u32(&shared->forecasts) == forecasts)
 		set_warnings(results);
 }
+
+/* ---- before a cluster is created ---- */
+
+static void
+require_usable(const Inspection *result)
+{
+	if (!result->is_usable)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("%s", result->trouble.error),
+				 errdetail("A node would close this database at its start."),
+				 result->trouble.hint[0] != '\0' ? errhint("%s", result->trouble.hint) : 0));
+}
+
+static void
+require_current_indexes(Oid database)
+{
+	MgVisit    *visit = mgrepl_visit_begin(database, "mgrepl_fit_refuse_stale_here", "", 0);
+	const ErrorData *error = mgrepl_visit_end(visit, INSPECTION_MS);
+
+	if (error != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("%s", error->message),
+				 errhint("%s", error->hint)));
+}
+
+void
+mgrepl_fit_require_for_cluster(const List *databases)
+{
+	List	   *results = inspect_all(databases, NULL);
+	ListCell   *cell;
+
+	foreach(cell, results)
+	{
+		const Inspection *result = lfirst(cell);
+
+		require_usable(result);
+		if (result->is_stale)
+			require_current_indexes(result->database);
+	}
+
+	/* What remains stale affects no index, or has no version that the operator could refresh. */
+	foreach(cell, results)
+	{
+		Inspection *result = lfirst(cell);
+
+		if (!result->meets_needs)
+			ereport(WARNING,
+					(errmsg("%s", result->trouble.error),
+					 errhint("%s", result->trouble.hint)));
+		if (result->is_stale)
+			rebuild_indexes(result);
+		require_usable(result);
+	}
+	set_warnings(results);
+}
+
+/* ---- the checker's process ---- */
 
 static void
 refuse_start(const char *detail, const char *remedy)

@@ -52,6 +52,13 @@ extern void mgrepl_fit_explain_refused_connection(HeapTuple database, TupleDesc 
  */
 extern List *mgrepl_fit_forecast(bool is_thorough);
 
+/*
+ * Makes the checks of a start for the databases (OIDs) of a future cluster.  Raises an error if a
+ * node would close one, or would have to rebuild its indexes.  Missing files are a warning.  If all
+ * pass, records this machine's collation versions, as a start does.  Needs a transaction.
+ */
+extern void mgrepl_fit_require_for_cluster(const List *databases);
+
 /* ---- for appliers ---- */
 
 /* Raises a transient error if this database is closed, and the writeset could use its indexes. */
@@ -66,6 +73,7 @@ extern bool mgrepl_fit_explains(const ErrorData *error);
 /* The checker and its visitors */
 extern PGDLLEXPORT void mgrepl_fit_main(const MgWork *work);
 extern PGDLLEXPORT void mgrepl_fit_inspect_here(void);
+extern PGDLLEXPORT void mgrepl_fit_refuse_stale_here(void);
 extern PGDLLEXPORT void mgrepl_fit_refresh_here(void);
 
 #endif							/* MGREPL_SST_OWN_FIT_H */
