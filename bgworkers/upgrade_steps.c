@@ -12,6 +12,7 @@
 #include "storage/lwlock.h"
 #include "utils/timestamp.h"
 
+#include "bgworkers/converter.h"
 #include "bgworkers/upgrade_steps.h"
 #include "pg/condition/gate.h"
 #include "pg/node/upgrade.h"
@@ -27,6 +28,7 @@ typedef struct Step
 } Step;
 
 static Step steps[] = {
+	{"make unlogged tables logged", mgrepl_converter_step},
 	{NULL}
 };
 

@@ -151,7 +151,7 @@ static const char settings_sql[] = WITH_NAMES
 "   'session_preload_libraries')), quote_literal(v.value)))"
 " FROM n, s, pg_db_role_setting r, unnest(r.setconfig) WITH ORDINALITY c,"
 " LATERAL (SELECT split_part(c.c, '=', 1), substr(c.c, strpos(c.c, '=') + 1)) v (name, value)"
-" WHERE r.setdatabase = s.oid ORDER BY r.setrole, c.ordinality";
+" WHERE r.setdatabase = s.oid AND v.name <> 'mgrepl.served_by' ORDER BY r.setrole, c.ordinality";
 
 static const char labels_sql[] = WITH_NAMES
 "SELECT format('COMMENT ON DATABASE %I IS %L', n.temporary, c.description)"

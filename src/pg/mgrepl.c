@@ -22,6 +22,7 @@
 #include "pg/capture/hide.h"
 #include "pg/capture/install.h"
 #include "pg/capture/new_uuids.h"
+#include "pg/catalog/unlogged.h"
 #include "pg/commit/commit.h"
 #include "pg/commit/prepared.h"
 #include "pg/condition/memory.h"
@@ -58,6 +59,7 @@
 #include "pg/sst/identity.h"
 #include "pg/sst/swap.h"
 #include "pg/sst/timeline.h"
+#include "pg/storage/served_database.h"
 #include "pg/storage/tablespaces.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/util/acting.h"
@@ -129,6 +131,8 @@ _PG_init(void)
 	mgrepl_barrier_install();
 	mgrepl_checkpoint_define();
 	mgrepl_pause_define();
+	mgrepl_served_define();
+	mgrepl_unlogged_define();
 	mgrepl_defaults_define();
 	mgrepl_guc_define(mgrepl_guc_override);
 	mgrepl_config_inherit_at_start();

@@ -1,7 +1,8 @@
 # MgUnlogged - an MgCluster for tests of unlogged tables.
 #
-# Transparent sessions ignore UNLOGGED, so sql() and try() run a script that contains this word in
-# optimistic mode.  All other SQL uses the resulting tables in the cluster's mode.
+# Such tables exist only in extensions, and during an upgrade from release 1.7.  The cluster handles
+# them as during that upgrade, when optimistic sessions can still create them.  So sql() and try()
+# run a script that contains the word UNLOGGED in that mode, and all other SQL in the cluster's.
 
 package MgUnlogged;
 
@@ -9,6 +10,13 @@ use strict;
 use warnings;
 
 use parent 'MgCluster';
+
+sub new
+{
+	my ($class, %p) = @_;
+	$p{conf} .= "mgrepl.debug_keep_unlogged = on\n";
+	return $class->SUPER::new(%p);
+}
 
 sub _options_for
 {

@@ -21,6 +21,7 @@ my %only = map { ($_ => 1) } split ' ', $ENV{ONLY};
 
 
 my $c = MgCluster->new(nodes => 4, mode => 'optimistic', databases => '', conf => q{
+mgrepl.debug_keep_unlogged = on
 log_min_messages = warning
 max_prepared_transactions = 10
 max_worker_processes = 32

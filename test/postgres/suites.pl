@@ -2,7 +2,8 @@
 #
 # The standalone server is the reference, so that a difference is mgrepl's and not the machine's.
 # PostgreSQL's expected files count too, because parallel tests can disturb each other.  Only the path
-# of the output directory and a few lists with a random order are normalized.
+# of the output directory and a few lists with a random order are normalized, and the notice that
+# UNLOGGED is ignored is removed.
 #
 # accepted/SUITE/FILE.diff has the lines that may differ (see MgAccepted), and "causes" explains them.
 # Any other difference fails, and so does an accepted one that a full run no longer has.
@@ -214,6 +215,7 @@ sub result_of
 	my $file = "$work/$side/$suite/results/$test.out";
 	my $text = -e $file ? slurp_file($file) : "no result on $side\n";
 
+	$text =~ s/^NOTICE:  ignoring UNLOGGED\nDETAIL: .*\n//mg;
 	return $text =~ s/\Q$work\E\/$side\//WORK\//gr;
 }
 

@@ -7,6 +7,7 @@
 
 #include <string.h>
 
+#include "cli/init/data.h"
 #include "sst/login.h"
 
 static void
@@ -46,6 +47,19 @@ print_preparation(const init_plan *p, PGconn *conn)
 	return true;
 }
 
+/* The checks have already warned of a database that does not admit this session. */
+static bool
+print_database(const init_plan *p, const char *name)
+{
+	PGconn	   *conn = init_connect(p, name, true);
+	bool		good;
+
+	cli_say("  add a capture trigger to each table of database \"%s\"", name);
+	good = conn == NULL || init_print_unlogged(conn);
+	PQfinish(conn);
+	return good;
+}
+
 static bool
 print_transfers(const init_plan *p, PGconn *conn)
 {
@@ -67,9 +81,8 @@ print_databases(const init_plan *p, PGconn *conn)
 	bool		good = databases != NULL;
 
 	cli_say("  create extension mgrepl in database \"%s\"", p->database);
-	for (int i = 0; i < PQntuples(databases); i++)
-		cli_say("  add a capture trigger to each table of database \"%s\"",
-				PQgetvalue(databases, i, 0));
+	for (int i = 0; good && i < PQntuples(databases); i++)
+		good = print_database(p, PQgetvalue(databases, i, 0));
 	PQclear(databases);
 	return good;
 }

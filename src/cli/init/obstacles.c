@@ -11,6 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/init/data.h"
 #include "cli/maintenance/next_start.h"
 #include "sst/unsupported.h"
 
@@ -173,10 +174,8 @@ check_settings(const init_plan *p, PGconn *conn)
  * database, and $2 lists the unsupported extensions.
  */
 static const char database_sql[] =
-"WITH tables AS (SELECT count(*) FILTER (WHERE relpersistence = 'p') AS logged,"
-"  count(*) FILTER (WHERE relpersistence = 'u') AS unlogged,"
-"  min(oid::regclass::text) FILTER (WHERE relpersistence = 'u') AS example"
-" FROM pg_class WHERE relkind = 'r' AND oid >= 16384)"
+"WITH tables AS (SELECT count(*) AS logged"
+" FROM pg_class WHERE relkind = 'r' AND relpersistence <> 't' AND oid >= 16384)"
 " SELECT extname <> '" MG_TOLERATED_EXTENSION "',"
 "  format('has extension \"%s\", which mgrepl does not support', extname),"
 "  'Drop the extension, or leave the database out with --database and --databases.'"
@@ -194,11 +193,6 @@ static const char database_sql[] =
 "  'Raise the limit with --set=max_locks_per_transaction=N.'"
 " FROM tables WHERE logged > current_setting('max_locks_per_transaction')::bigint"
 "  * current_setting('max_connections')::bigint"
-" UNION ALL SELECT false,"
-"  format('has unlogged tables, whose rows stay on one node: %s%s', example,"
-"   ' and ' || nullif(unlogged - 1, 0) || ' more'),"
-"  'After init, run ALTER TABLE ... SET LOGGED for those that all nodes need.'"
-" FROM tables WHERE unlogged > 0"
 " UNION ALL SELECT false, format('has subscription \"%s\", which will stop', subname),"
 "  'Create it again without two_phase.'"
 " FROM pg_subscription s JOIN pg_database d ON d.oid = s.subdbid"
@@ -251,6 +245,7 @@ check_database(const init_plan *p, const char *name, bool is_main)
 		good = good && !is_obstacle;
 	}
 	PQclear(rows);
+	good &= init_check_data(conn, is_main);
 	PQfinish(conn);
 	return good;
 }
@@ -262,7 +257,8 @@ check_databases(const init_plan *p, PGconn *conn)
 	bool		good = databases != NULL;
 
 	for (int i = 0; i < PQntuples(databases) && !cli_interrupted; i++)
-		good &= check_database(p, PQgetvalue(databases, i, 0), *PQgetvalue(databases, i, 1) == 't');
+		good &= init_check_locale(conn, PQgetvalue(databases, i, 0)) &&
+			check_database(p, PQgetvalue(databases, i, 0), *PQgetvalue(databases, i, 1) == 't');
 	PQclear(databases);
 	return good;
 }

@@ -8,25 +8,32 @@
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/pg_database.h"
+#include "commands/dbcommands.h"
 #include "commands/extension.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
+#include "utils/builtins.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
 #include "pg/admin/adopt.h"
 #include "pg/capture/install.h"
 #include "pg/catalog/ddl_local.h"
+#include "pg/catalog/unlogged.h"
 #include "pg/ddl/extension.h"
 #include "pg/ddl/plan/databases.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
+#include "pg/sst/make_logged.h"
+#include "pg/sst/own_fit.h"
 #include "pg/util/extension.h"
 #include "pg/util/guc.h"
+#include "pg/util/recode.h"
 #include "pg/util/visit.h"
 
 /* Such a transaction may create tables that get no trigger.  The caller's own waits for us. */
@@ -88,11 +95,62 @@ install_triggers(void)
 	(void) mgrepl_capture_install_all();
 }
 
+/* The unlogged relations that this visitor has still to convert, in TopMemoryContext */
+static List *pending = NIL;
+
+static void
+list_pending(void)
+{
+	List	   *found = mgrepl_unlogged_list_pending();
+	MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
+
+	pending = list_copy(found);
+	MemoryContextSwitchTo(caller);
+	if (pending != NIL)
+		refuse_prepared();
+}
+
+/* Sends the kind and the name of each converted relation to the caller. */
+static void
+convert_next(void)
+{
+	ListCell   *cell;
+
+	foreach(cell, mgrepl_make_logged(linitial_oid(pending)))
+	{
+		Oid			relid = lfirst_oid(cell);
+		const char *text =
+			psprintf("%s %s", get_rel_relkind(relid) == RELKIND_SEQUENCE ? "sequence" : "table",
+					 quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)),
+												get_rel_name(relid)));
+
+		mgrepl_visit_send(mgrepl_visit_caller(), text, strlen(text) + 1);
+	}
+	pending = list_delete_first(pending);
+}
+
+/* One transaction for all relations would need their locks and their disk space at once. */
+static void
+convert_unlogged(void)
+{
+	in_transaction(list_pending);
+	while (pending != NIL)
+		in_transaction(convert_next);
+}
+
+/* CREATE EXTENSION has installed the triggers of the main database. */
+void
+mgrepl_adopt_main_database(void)
+{
+	convert_unlogged();
+}
+
 void
 mgrepl_adopt_this_database(void)
 {
 	in_transaction(record);
 	in_transaction(install_triggers);
+	convert_unlogged();
 }
 
 /* One that an earlier attempt has recorded needs its triggers in any case. */
@@ -119,7 +177,8 @@ require_unused_transaction(void)
 	for (const LockInstanceData *lock = all->locks; lock < all->locks + all->nelements; lock++)
 		is_used |= lock->pid == MyProcPid && lock->locktag.locktag_type == LOCKTAG_RELATION &&
 			lock->locktag.locktag_field2 >= FirstNormalObjectId &&
-			get_rel_relkind(lock->locktag.locktag_field2) == RELKIND_RELATION;
+			(get_rel_relkind(lock->locktag.locktag_field2) == RELKIND_RELATION ||
+			 mgrepl_unlogged_is_pending(lock->locktag.locktag_field2));
 	if (is_used)
 		ereport(ERROR,
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
@@ -128,16 +187,19 @@ require_unused_transaction(void)
 }
 
 static void
-adopt(Oid database)
+adopt(Oid database, const char *visitor)
 {
 	VirtualTransactionId self;
 	MgVisit    *visit;
+	const char *converted;
 	const ErrorData *error;
 
-	if (database == MyDatabaseId)
-		require_unused_transaction();
 	GET_VXID_FROM_PGPROC(self, *MyProc);
-	visit = mgrepl_visit_begin(database, "mgrepl_adopt_this_database", &self, sizeof(self));
+	visit = mgrepl_visit_begin(database, visitor, &self, sizeof(self));
+	while ((converted = mgrepl_visit_receive(visit, NULL, MG_VISIT_NO_TIMEOUT)) != NULL)
+		ereport(NOTICE,
+				(errmsg("making unlogged %s of database \"%s\" logged",
+						mgrepl_recode(converted, database), get_database_name(database))));
 	error = mgrepl_visit_end(visit, MG_VISIT_NO_TIMEOUT);
 	if (error != NULL)
 		mgrepl_visit_raise(database, error);
@@ -148,6 +210,7 @@ mgrepl_adopt_databases(void)
 {
 	Relation	catalog = table_open(DatabaseRelationId, AccessShareLock);
 	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	Oid			main_database = mgrepl_replicated_database();
 	List	   *oids = NIL;
 	HeapTuple	row;
 	ListCell   *cell;
@@ -157,8 +220,15 @@ mgrepl_adopt_databases(void)
 			oids = lappend_oid(oids, ((Form_pg_database) GETSTRUCT(row))->oid);
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
+
+	if (list_member_oid(oids, MyDatabaseId) ||
+		(MyDatabaseId == main_database && mgrepl_unlogged_list_pending() != NIL))
+		require_unused_transaction();
+	mgrepl_adopt_check_main();
+	mgrepl_fit_require_for_cluster(lcons_oid(main_database, list_copy(oids)));
+	adopt(main_database, "mgrepl_adopt_main_database");
 	foreach(cell, oids)
-		adopt(lfirst_oid(cell));
+		adopt(lfirst_oid(cell), "mgrepl_adopt_this_database");
 	AcceptInvalidationMessages();
 }
 

@@ -2,14 +2,18 @@
  * pg/admin/adopt.h - makes the existing databases replicated ones, before a cluster is created.
  *
  * Other nodes get their contents by state transfer.  Each step commits by itself and can be
- * repeated, so a failure leaves only triggers that do nothing yet.
+ * repeated, so a failure leaves only logged tables, and triggers that do nothing yet.
  */
 #ifndef MGREPL_ADMIN_ADOPT_H
 #define MGREPL_ADMIN_ADOPT_H
 
 #include "postgres.h"
 
-/* For those that mgrepl.databases names, and for template1 if it names any */
+/*
+ * For the main database, those that mgrepl.databases names, and template1 if it names any.  First
+ * makes the checks of a start in all of them (pg/sst/own_fit.h), whose errors change nothing.  Then
+ * installs the capture triggers, and converts the unlogged relations, each with a notice.
+ */
 extern void mgrepl_adopt_databases(void);
 
 /* From any database: raises an error unless the main database is ready for a new cluster. */
@@ -19,6 +23,7 @@ extern void mgrepl_adopt_check_main(void);
 extern void mgrepl_adopt_require_capture(void);
 
 /* MgVisitors (pg/util/visit.h) */
+extern PGDLLEXPORT void mgrepl_adopt_main_database(void);
 extern PGDLLEXPORT void mgrepl_adopt_this_database(void);
 extern PGDLLEXPORT void mgrepl_adopt_check_this_database(void);
 

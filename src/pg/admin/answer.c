@@ -13,6 +13,7 @@
 #include "pg/ddl/extension.h"
 #include "pg/ddl/plan/replicated_database.h"
 #include "pg/ddl/roles.h"
+#include "pg/ddl/unlogged_evidence.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/ask.h"
 
@@ -47,6 +48,11 @@ answer(const MgQuestion *question)
 	if (kind == MG_QUESTION_FACTS)
 	{
 		mgrepl_facts_answer(&r, number);
+		return;
+	}
+	if (kind == MG_QUESTION_UNLOGGED)
+	{
+		mgrepl_unlogged_start_answer(&r, number);
 		return;
 	}
 	if (kind == MG_QUESTION_OVER && mg_read_u8(&r) == 0)

@@ -19,6 +19,7 @@
 #include "pg/ddl/reconcile/pending.h"
 #include "pg/ddl/reconcile/references.h"
 #include "pg/ddl/reconcile/type_oids.h"
+#include "pg/ddl/reconcile/unlogged.h"
 #include "pg/followers/progress.h"
 #include "pg/node/format.h"
 #include "pg/nontable/analyze.h"
@@ -77,6 +78,8 @@ mgrepl_apply_message(const mg_event *event, mg_seqno seqno)
 		mgrepl_progress_apply(&r, seqno);
 	if (!r.bad && kind == MG_MESSAGE_ADOPT)
 		mgrepl_pending_adopt(&r);
+	if (!r.bad && kind == MG_MESSAGE_CONVERSION)
+		mgrepl_ddl_apply_conversion(&r);
 	if (!r.bad && kind == MG_MESSAGE_REFILLED)
 		mgrepl_ddl_forget_emptied();
 	if (!r.bad && kind == MG_MESSAGE_RESULT)

@@ -19,13 +19,14 @@
 
 #include "pg/capture/unlogged_writes.h"
 #include "pg/catalog/ddl_tree.h"
+#include "pg/catalog/unlogged_gate.h"
 #include "pg/writeset/ready.h"
 
 /* The OIDs of the tables that this session has been warned about. */
 static HTAB *warned = NULL;
 
 static void
-note_write(Relation rel)
+note_write(Relation rel, MgUnloggedUse use)
 {
 	Oid			relid = RelationGetRelid(rel);
 	bool		found;
@@ -33,6 +34,7 @@ note_write(Relation rel)
 	if (likely(rel->rd_rel->relpersistence != RELPERSISTENCE_UNLOGGED) ||
 		rel->rd_rel->relkind != RELKIND_RELATION || !mgrepl_ddl_is_replicated_here())
 		return;
+	mgrepl_unlogged_require_open(rel, use);
 	if (warned == NULL)
 	{
 		HASHCTL		control = {.keysize = sizeof(Oid), .entrysize = sizeof(Oid)};
@@ -58,9 +60,9 @@ mgrepl_unlogged_after_finish(const QueryDesc *query)
 	ListCell   *lc;
 
 	foreach(lc, query->estate->es_opened_result_relations)
-		note_write(lfirst_node(ResultRelInfo, lc)->ri_RelationDesc);
+		note_write(lfirst_node(ResultRelInfo, lc)->ri_RelationDesc, MG_UNLOGGED_WRITTEN);
 	foreach(lc, query->estate->es_tuple_routing_result_relations)
-		note_write(lfirst_node(ResultRelInfo, lc)->ri_RelationDesc);
+		note_write(lfirst_node(ResultRelInfo, lc)->ri_RelationDesc, MG_UNLOGGED_WRITTEN);
 }
 
 /* Unlike get_rel_persistence(), this accepts a table that was dropped concurrently. */
@@ -77,23 +79,56 @@ is_unlogged(Oid relid)
 	return unlogged;
 }
 
-void
-mgrepl_unlogged_before_utility(const Node *parsetree)
+static void
+require_open(Oid relid, MgUnloggedUse use, bool warns)
 {
-	const CopyStmt *copy = (const CopyStmt *) parsetree;
-	Oid			relid;
 	Relation	rel;
 
-	if (!IsA(parsetree, CopyStmt) || !copy->is_from || !mgrepl_ddl_is_replicated_here())
-		return;
-	relid = RangeVarGetRelid(copy->relation, NoLock, true);
 	if (!OidIsValid(relid) || !is_unlogged(relid))
 		return;
 	rel = try_relation_open(relid, AccessShareLock);
 	if (rel == NULL)
 		return;
-	note_write(rel);
+	if (warns)
+		note_write(rel, use);
+	else
+		mgrepl_unlogged_require_open(rel, use);
 	relation_close(rel, AccessShareLock);
+}
+
+void
+mgrepl_unlogged_before_plan(const PlannedStmt *plan)
+{
+	ListCell   *lc;
+
+	foreach(lc, plan->rtable)
+	{
+		const RangeTblEntry *rte = lfirst_node(RangeTblEntry, lc);
+
+		if (rte->rtekind == RTE_RELATION && rte->relkind == RELKIND_RELATION &&
+			rte->relid >= FirstNormalObjectId)
+			require_open(rte->relid, rte->rellockmode == AccessShareLock ?
+						 MG_UNLOGGED_READ : MG_UNLOGGED_WRITE, false);
+	}
+}
+
+void
+mgrepl_unlogged_before_utility(const Node *parsetree)
+{
+	const CopyStmt *copy = IsA(parsetree, CopyStmt) ? (const CopyStmt *) parsetree : NULL;
+	ListCell   *lc;
+
+	if ((copy == NULL && !IsA(parsetree, TruncateStmt)) || !mgrepl_ddl_is_replicated_here())
+		return;
+	if (copy == NULL)
+	{
+		foreach(lc, ((const TruncateStmt *) parsetree)->relations)
+			require_open(RangeVarGetRelid(lfirst_node(RangeVar, lc), NoLock, true),
+						 MG_UNLOGGED_WRITE, false);
+	}
+	else if (copy->relation != NULL)
+		require_open(RangeVarGetRelid(copy->relation, NoLock, true),
+					 copy->is_from ? MG_UNLOGGED_WRITE : MG_UNLOGGED_READ, copy->is_from);
 }
 
 /* The locks show which tables and partitions the statement has written. */
@@ -105,7 +140,7 @@ note_if_locked(Oid relid)
 	if (!OidIsValid(relid) || !CheckRelationOidLockedByMe(relid, RowExclusiveLock, true))
 		return;
 	rel = relation_open(relid, NoLock);
-	note_write(rel);
+	note_write(rel, MG_UNLOGGED_WRITTEN);
 	if (rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE)
 	{
 		PartitionDesc partitions = RelationGetPartitionDesc(rel, false);

@@ -1,7 +1,8 @@
 /*
- * pg/capture/unlogged_writes.h - warns that the rows of an unlogged table are not replicated.
+ * pg/capture/unlogged_writes.h - finds the statements that use an unlogged table.
  *
- * A session gets one WARNING for each table.  It gets none if it replicates nothing.
+ * Such a statement is refused if pg/catalog/unlogged_gate.h says so.  Otherwise a session that
+ * writes gets one WARNING for each table.  It gets none if it replicates nothing.
  */
 #ifndef MGREPL_CAPTURE_UNLOGGED_WRITES_H
 #define MGREPL_CAPTURE_UNLOGGED_WRITES_H
@@ -9,6 +10,9 @@
 #include "postgres.h"
 
 #include "executor/execdesc.h"
+
+/* Call before a plan runs. */
+extern void mgrepl_unlogged_before_plan(const PlannedStmt *plan);
 
 /* Call after ExecutorFinish, when the partitions that have received rows are known. */
 extern void mgrepl_unlogged_after_finish(const QueryDesc *query);

@@ -153,6 +153,8 @@ run_whole(void *arg)
 	PushActiveSnapshot(GetTransactionSnapshot());
 	emptied = mgrepl_ddl_alters_emptied(whole->raw->stmt);
 	logged = mgrepl_ddl_becomes_logged(whole->raw->stmt);
+	if (OidIsValid(logged))
+		mgrepl_ddl_save_replaced_rows(logged);
 	parts = mgrepl_ddl_takes_missing_values(whole->raw->stmt) ? NIL : mgrepl_ddl_parts(whole->raw);
 	PopActiveSnapshot();
 	foreach(lc, parts)

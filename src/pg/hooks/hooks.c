@@ -260,8 +260,9 @@ before_query(QueryDesc *query, int flags)
 		{
 			mgrepl_transfer_role_check_write();
 			mgrepl_reads_check_results(query->plannedstmt);
-			mgrepl_unreplicated_before_plan(query->plannedstmt);
 		}
+		mgrepl_unreplicated_before_plan(query->plannedstmt);
+		mgrepl_unlogged_before_plan(query->plannedstmt);
 		mgrepl_reads_check_refilled(query);
 		mgrepl_guard_query(query);
 		mgrepl_reads_settle_sequences(query->plannedstmt);

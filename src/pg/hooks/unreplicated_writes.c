@@ -22,8 +22,10 @@
 #include "pg/node/error.h"
 #include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
+#include "pg/storage/served_database.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/writeset/ready.h"
 
 static bool has_warned = false;
 
@@ -36,8 +38,11 @@ should_warn(void)
 }
 
 static void
-warn(void)
+note_write(void)
 {
+	mgrepl_served_require_write();
+	if (!should_warn())
+		return;
 	has_warned = true;
 	ereport(WARNING,
 			(errmsg("changes to database \"%s\" are not replicated",
@@ -58,9 +63,25 @@ is_permanent_table(Oid relid)
 		return false;
 	form = (Form_pg_class) GETSTRUCT(row);
 	result = relid >= FirstNormalObjectId && form->relpersistence != RELPERSISTENCE_TEMP &&
-		(form->relkind == RELKIND_RELATION || form->relkind == RELKIND_PARTITIONED_TABLE);
+		(form->relkind == RELKIND_RELATION || form->relkind == RELKIND_PARTITIONED_TABLE ||
+		 form->relkind == RELKIND_MATVIEW);
 	ReleaseSysCache(row);
 	return result;
+}
+
+static bool
+uses_table(const PlannedStmt *plan)
+{
+	ListCell   *cell;
+
+	foreach(cell, plan->rtable)
+	{
+		const RangeTblEntry *rte = lfirst_node(RangeTblEntry, cell);
+
+		if (rte->rtekind == RTE_RELATION && is_permanent_table(rte->relid))
+			return true;
+	}
+	return false;
 }
 
 void
@@ -68,11 +89,17 @@ mgrepl_unreplicated_before_plan(const PlannedStmt *plan)
 {
 	ListCell   *cell;
 
-	if (!should_warn())
+	if (mgrepl_in_database() || !uses_table(plan))
 		return;
 	foreach(cell, MgResultRelations(plan))
-		if (!has_warned && is_permanent_table(rt_fetch(lfirst_int(cell), plan->rtable)->relid))
-			warn();
+	{
+		if (is_permanent_table(rt_fetch(lfirst_int(cell), plan->rtable)->relid))
+		{
+			note_write();
+			return;
+		}
+	}
+	mgrepl_served_require_read();
 }
 
 typedef struct Classification
@@ -90,17 +117,22 @@ classify(void *arg)
 	mgrepl_ddl_make_plan(&c->plan, c->parsetree, c->sql, c->sql);
 }
 
+static bool
+may_change_schema(Node *parsetree)
+{
+	const DdlStatementType *type = mgrepl_ddl_statement_type(mgrepl_ddl_explained(parsetree));
+
+	return type->what != DDL_LOCAL && !mgrepl_ddl_is_shared(type, parsetree) &&
+		(IsA(parsetree, TruncateStmt) || GetCommandLogLevel(parsetree) == LOGSTMT_DDL);
+}
+
 /* A statement that cannot be classified is left to report its own error. */
 static bool
 changes_schema(Node *parsetree, const char *sql)
 {
-	const DdlStatementType *type = mgrepl_ddl_statement_type(mgrepl_ddl_explained(parsetree));
 	Classification c = {parsetree, sql};
 	ErrorData  *error;
 
-	if (type->what == DDL_LOCAL || mgrepl_ddl_is_shared(type, parsetree) ||
-		(!IsA(parsetree, TruncateStmt) && GetCommandLogLevel(parsetree) != LOGSTMT_DDL))
-		return false;
 	error = mgrepl_try_to_look(classify, &c);
 	if (error != NULL && mgrepl_ddl_may_pass(error))
 		mgrepl_rethrow(error);
@@ -113,10 +145,22 @@ mgrepl_unreplicated_before_utility(const PlannedStmt *statement, const char *sql
 	Node	   *parsetree = statement->utilityStmt;
 	const CopyStmt *copy = IsA(parsetree, CopyStmt) ? (CopyStmt *) parsetree : NULL;
 
-	if (IsA(parsetree, TransactionStmt) || !should_warn())
+	if (IsA(parsetree, DropdbStmt) && !mgrepl_is_applier)
+		mgrepl_served_require_here(((DropdbStmt *) parsetree)->dbname);
+	if (IsA(parsetree, TransactionStmt) || mgrepl_in_database())
 		return;
-	if (copy != NULL ?
-		copy->is_from && is_permanent_table(RangeVarGetRelid(copy->relation, NoLock, true)) :
-		changes_schema(parsetree, sql))
-		warn();
+	if (copy == NULL)
+	{
+		if (may_change_schema(parsetree) && (should_warn() || mgrepl_served_is_contested()) &&
+			changes_schema(parsetree, sql))
+			note_write();
+	}
+	else if (copy->relation != NULL &&
+			 is_permanent_table(RangeVarGetRelid(copy->relation, NoLock, true)))
+	{
+		if (copy->is_from)
+			note_write();
+		else
+			mgrepl_served_require_read();
+	}
 }

@@ -1,7 +1,8 @@
 /*
- * pg/hooks/unreplicated_writes.h - warns about a write to a database that is not replicated.
+ * pg/hooks/unreplicated_writes.h - finds the statements that use an unreplicated database.
  *
- * A session on a clustered node gets one WARNING, at the first statement that would have been
+ * They are refused if another node serves the database (pg/storage/served_database.h).  Otherwise a
+ * session on a clustered node gets one WARNING, at the first statement that would have been
  * replicated in another database.  It gets none with mgrepl.replicate = off.
  */
 #ifndef MGREPL_HOOKS_UNREPLICATED_WRITES_H
@@ -11,7 +12,7 @@
 
 #include "nodes/plannodes.h"
 
-/* Call before a plan with result relations runs. */
+/* Call before a plan runs. */
 extern void mgrepl_unreplicated_before_plan(const PlannedStmt *plan);
 
 /* Call before a utility statement that is not a part of another. */

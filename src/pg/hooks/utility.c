@@ -27,6 +27,7 @@
 #include "pg/catalog/ddl_text.h"
 #include "pg/catalog/ddl_tree.h"
 #include "pg/catalog/local_objects.h"
+#include "pg/catalog/unlogged.h"
 #include "pg/commit/prepared.h"
 #include "pg/config/alter_system.h"
 #include "pg/config/preload.h"
@@ -67,6 +68,7 @@
 #include "pg/nontable/analyze.h"
 #include "pg/nontable/notify.h"
 #include "pg/nontable/sequence.h"
+#include "pg/storage/served_database.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry.h"
 #include "pg/util/compat.h"
@@ -318,6 +320,8 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 		mgrepl_local_call(&call, false);
 		if (in_steps)
 			mgrepl_commit_steps_outside(false);
+		if (IsA(parsetree, CreatedbStmt) && mgrepl_clustered())
+			mgrepl_served_note_local(((CreatedbStmt *) parsetree)->dbname);
 		if (IsA(parsetree, DropStmt) && mgrepl_in_main_database() && mgrepl_clustered())
 			mgrepl_ddl_require_extension(CreateCommandName(parsetree));
 		return;
@@ -354,7 +358,7 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	}
 	if (IsA(parsetree, VacuumStmt) && !RecoveryInProgress())
 		XLogFlush(mgrepl_position_wal_end());	/* a page is all-visible only when its commits are flushed */
-	if (mgrepl_is_transparent())
+	if (mgrepl_is_transparent() || mgrepl_unlogged_is_ruled_out())
 		mgrepl_ddl_keep_logged(&call.pstmt, &call.query_string);
 	run_on_origin(&call);
 	note_analyzed(call.pstmt->utilityStmt);

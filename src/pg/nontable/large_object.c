@@ -51,6 +51,7 @@
 #include "pg/node/final_error.h"
 #include "pg/nontable/large_object.h"
 #include "pg/patch/builtins.h"
+#include "pg/storage/served_database.h"
 #include "pg/util/catalog_write.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/capture_event.h"
@@ -199,6 +200,7 @@ static void (*precedes_read) (void) = NULL;
 static void
 require_readable(void)
 {
+	mgrepl_served_require_read();
 	if (mgrepl_is_applier || IsParallelWorker() || !mgrepl_in_database())
 		return;
 	precedes_read();
@@ -255,6 +257,7 @@ static bool
 write_is_replicated(void)
 {
 	mgrepl_large_object_refuse_in_applier();
+	mgrepl_served_require_write();
 	return mgrepl_ddl_change_is_replicated();
 }
 
@@ -263,6 +266,7 @@ static Datum
 shared_unlink(PG_FUNCTION_ARGS)
 {
 	mgrepl_large_object_refuse_in_applier();
+	mgrepl_served_require_write();
 	return be_lo_unlink(fcinfo);
 }
 
@@ -351,6 +355,7 @@ new_number(void)
 {
 	Oid			oid;
 
+	mgrepl_served_require_write();
 	if (!mgrepl_ddl_is_replicated_here())
 		return InvalidOid;
 	do
@@ -370,6 +375,7 @@ shared_create(PG_FUNCTION_ARGS)
 {
 	Oid			oid = PG_GETARG_OID(0);
 
+	mgrepl_served_require_write();
 	return DirectFunctionCall1(be_lo_create, ObjectIdGetDatum(OidIsValid(oid) ? oid : new_number()));
 }
 
@@ -378,6 +384,7 @@ shared_from_bytea(PG_FUNCTION_ARGS)
 {
 	Oid			oid = PG_GETARG_OID(0);
 
+	mgrepl_served_require_write();
 	return DirectFunctionCall2(be_lo_from_bytea, ObjectIdGetDatum(OidIsValid(oid) ? oid : new_number()), PG_GETARG_DATUM(1));
 }
 

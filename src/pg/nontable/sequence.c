@@ -45,6 +45,7 @@
 #include "utils/varlena.h"
 
 #include "core/buf.h"
+#include "pg/catalog/unlogged_gate.h"
 #include "pg/node/counters.h"
 #include "pg/node/error.h"
 #include "pg/node/final_error.h"
@@ -54,6 +55,7 @@
 #include "pg/nontable/sequence_unlogged.h"
 #include "pg/patch/builtins.h"
 #include "pg/shortcut/unlocked.h"
+#include "pg/storage/served_database.h"
 #include "pg/submit/durability.h"
 #include "pg/submit/login.h"
 #include "pg/submit/retry.h"
@@ -253,8 +255,14 @@ open_if_shared(Drawn *seq, bool draws)
 	if (mgrepl_is_applier)
 		refuse_in_applier(seq->relid);
 	if (!mgrepl_ddl_is_replicated_here())
+	{
+		if (mgrepl_served_is_contested() && get_rel_relkind(seq->relid) == RELKIND_SEQUENCE &&
+			get_rel_persistence(seq->relid) != RELPERSISTENCE_TEMP)
+			mgrepl_served_require_write();
 		return NULL;
+	}
 	rel = open_sequence(seq);
+	mgrepl_unlogged_require_open(rel, MG_UNLOGGED_WRITE);
 	if (rel->rd_rel->relkind == RELKIND_SEQUENCE && rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT)
 	{
 		mgrepl_ddl_refuse_rows();

@@ -127,6 +127,37 @@ mgrepl_ask(const mg_buf *question, MgObjection *objection)
 	return objection->what[0] != '\0';
 }
 
+/* The caller holds the mutex. */
+static bool
+has_agreed(uint64 number, uint32 member)
+{
+	for (int k = 0; k < MGREPL_ANSWERS_MAX; k++)
+	{
+		const MgAnswer *answer = &mgrepl_shared->inquiry.answers[k];
+
+		if (answer->number == number && answer->member == member)
+			return answer->objection[0] == '\0';
+	}
+	return false;
+}
+
+bool
+mgrepl_ask_all_agree(const mg_buf *question)
+{
+	uint64		number = mg_load_u64(question->data + 1);
+	MgShared   *s = mgrepl_shared;
+	bool		agree;
+
+	LWLockAcquire(s->status_lock, LW_SHARED);
+	SpinLockAcquire(&s->inquiry.mutex);
+	agree = s->n_members > 0;
+	for (const MgMemberInfo *m = s->members; m < s->members + s->n_members; m++)
+		agree &= m->self || m->role != MG_ROLE_DATA || has_agreed(number, m->id);
+	SpinLockRelease(&s->inquiry.mutex);
+	LWLockRelease(s->status_lock);
+	return agree;
+}
+
 static void
 put_question(const uint8 *body, uint32 len)
 {

@@ -34,7 +34,8 @@ typedef enum MgQuestionKind
 	MG_QUESTION_UNUSED,			/* occurs only in logs that release 1.3 wrote */
 	MG_QUESTION_OVER,			/* the errand of this number need not be done any more: u8 the members have been told; no answer */
 	MG_QUESTION_CLIENTS,		/* is a client connected to this database?  u32 its number */
-	MG_QUESTION_IN_DATABASE		/* an errand outside the main database: u32 its number, u8 kind, the content of that kind */
+	MG_QUESTION_IN_DATABASE,	/* an errand outside the main database: u32 its number, u8 kind, the content of that kind */
+	MG_QUESTION_UNLOGGED		/* has this unlogged relation rows?  See pg/ddl/unlogged_evidence.c */
 } MgQuestionKind;
 
 typedef struct MgObjection
@@ -49,6 +50,9 @@ extern bool mgrepl_errand_is_one(int kind);
 
 /* Waits for the answers of all members.  True: one of them objects.  Takes up to ten seconds; can be cancelled. */
 extern bool mgrepl_ask(const mg_buf *question, MgObjection *objection);
+
+/* Afterward: has every other data member of the view answered, and none objected? */
+extern bool mgrepl_ask_all_agree(const mg_buf *question);
 
 /* The same in parts: asks, perhaps once more, and returns; how many members have not answered yet. */
 extern void mgrepl_ask_say(const mg_buf *body);

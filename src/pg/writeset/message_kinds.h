@@ -105,4 +105,7 @@
 /* the first event: the rows that the writeset changes (pg/writeset/footprint.h) */
 #define MG_MESSAGE_FOOTPRINT 194
 
+/* text schema, text name: an unlogged table is being converted (pg/ddl/reconcile/unlogged.h) */
+#define MG_MESSAGE_CONVERSION 203
+
 #endif							/* MGREPL_WRITESET_MESSAGE_KINDS_H */

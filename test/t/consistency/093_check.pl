@@ -12,7 +12,8 @@ use Test::More;
 
 MgLogs::expect(qr/changes to unlogged table/);
 
-my $c = MgCluster->new(nodes => 3, calm => 1, conf => "listen_addresses = '127.0.0.1'\n", setup => q{
+my $c = MgCluster->new(nodes => 3, calm => 1,
+	conf => "listen_addresses = '127.0.0.1'\nmgrepl.debug_keep_unlogged = on\n", setup => q{
 	CREATE TABLE hot (id int PRIMARY KEY, n int NOT NULL);
 	INSERT INTO hot SELECT g, 0 FROM generate_series(1, 2000) g;
 	CREATE TABLE odd (at timestamptz, f float8, b bytea, "a name" text, v text, PRIMARY KEY (at, f, b, "a name"));

@@ -12,7 +12,6 @@ use Test::More;
 MgLogs::expect(
 	qr/mgrepl: verification of/,
 	qr/trap ran as/,
-	qr/changes to unlogged table "scratch"/,    # in optimistic mode
 	qr/the cluster lacks transactions/,
 	qr/mgrepl: could not verify/);
 
@@ -70,7 +69,7 @@ CREATE TABLE "odd ""name" (k text PRIMARY KEY);
 INSERT INTO "odd ""name" SELECT md5(i::text) || CASE WHEN i % 100 = 0 THEN repeat('x', 1500) ELSE '' END
 	FROM generate_series(1, 1500) i;
 CREATE MATERIALIZED VIEW summary AS SELECT count(*) FROM big;
-CREATE UNLOGGED TABLE scratch (v int);
+CREATE TABLE scratch (v int);
 INSERT INTO scratch VALUES (1);
 
 -- A planner would run this function, with the privileges of the verifier.
@@ -102,9 +101,8 @@ $c->sql(1, q{BEGIN; INSERT INTO keyless VALUES (9); PREPARE TRANSACTION 'open'})
 my $traps = log_lines(1, 'trap ran');
 is(verify(), '', 'equal tables give no finding');
 
-# Transparent mode also replicates the rows of the unlogged table.
 is($c->sql(1, 'SELECT passes, nodes, tables, rows, running_since FROM mgrepl.stat_verify'),
-	$c->is_transparent ? '1|3|7|10006|' : '1|3|6|10005|', 'the pass has read each row once, on all nodes');
+	'1|3|7|10006|', 'the pass has read each row once, on all nodes');
 is(log_lines(1, 'trap ran'), $traps, 'no function of a user ran');
 $c->sql(1, q{COMMIT PREPARED 'open'});
 $c->refuses(1, 'SET ROLE app; SELECT mgrepl.verify()', '42501', qr/permission/x,

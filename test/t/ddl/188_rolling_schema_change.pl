@@ -7,7 +7,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 3, calm => 1, setup => q{
+my $c = MgCluster->new(nodes => 3, calm => 1,
+	conf => "mgrepl.debug_keep_unlogged = on\n", setup => q{
 CREATE TABLE t (id int PRIMARY KEY, a int);
 CREATE UNIQUE INDEX t_unique ON t (id, a);
 INSERT INTO t VALUES (0, 0);

@@ -13,7 +13,8 @@ my $c = MgCluster->new(
 	main  => 'postgres',
 	mode  => 'transparent',
 	calm  => 1,
-	conf  => "enable_seqscan = off\nenable_bitmapscan = off\nautovacuum = off\njit = off\n",
+	conf  => "enable_seqscan = off\nenable_bitmapscan = off\nautovacuum = off\njit = off\n"
+	  . "mgrepl.debug_keep_unlogged = on\n",
 	setup => q{
 CREATE TABLE job (id int PRIMARY KEY, kind int, done bool DEFAULT false);
 INSERT INTO job SELECT g, g % 2 FROM generate_series(1, 300) g;

@@ -9,7 +9,7 @@ use Test::More;
 
 MgLogs::expect(qr/changes to unlogged table/);
 
-my $c = MgCluster->new(nodes => 3, conf => "mgrepl.appliers = 8\n");
+my $c = MgCluster->new(nodes => 3, conf => "mgrepl.appliers = 8\nmgrepl.debug_keep_unlogged = on\n");
 
 sub define
 {

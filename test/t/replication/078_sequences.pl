@@ -60,7 +60,7 @@ is(system("gcc -shared -fPIC -Wl,-z,relro,-z,lazy $include -o $tmp/drawer.so $so
 
 # The database "plain" must not be replicated.
 my $c = MgCluster->new(databases => 'postgres',
-	nodes => 3, conf => "mgrepl.appliers = 4\nshared_preload_libraries = 'mgrepl, $tmp/drawer'\n", setup => qq{
+	nodes => 3, conf => "mgrepl.debug_keep_unlogged = on\nmgrepl.appliers = 4\nshared_preload_libraries = 'mgrepl, $tmp/drawer'\n", setup => qq{
 CREATE TABLE t (id serial PRIMARY KEY, g int GENERATED ALWAYS AS IDENTITY UNIQUE, node int);
 CREATE SEQUENCE s;
 CREATE FUNCTION draw_in_c(regclass) RETURNS int8 LANGUAGE c AS '$tmp/drawer';
@@ -203,6 +203,7 @@ DROP ROLE seq_user;
 		IPC::Run::run(\@cmd, '<', '/dev/null', '>&', \$out{$db}, IPC::Run::timeout(MgCluster::limit_s()));
 		$out{$db} =~ s/^LOCATION:.*\n//mg;		# where in the source
 	}
+	$out{postgres} =~ s/^.*ignoring UNLOGGED\nDETAIL:.*\n//m;
 	is(0 + $out{postgres} =~ s/^.*unlogged table "u" are not replicated\nDETAIL:.*\nHINT:.*\n//m, $c->is_transparent ? 0 : 1,
 		'only optimistic mode warns about the unlogged table');
 	ok($out{plain} =~ s/^.*database "plain" are not replicated\nDETAIL:.*\nHINT:.*\n//m, 'the cluster warns about the other database');

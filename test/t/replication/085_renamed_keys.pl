@@ -13,7 +13,7 @@ MgLogs::expect(qr/changes to unlogged table/);
 # Who loses is to say so, and not to begin anew.
 # The subject is certification, which the test reaches by pausing appliers.
 my $c = MgCluster->new(mode => 'optimistic', main => 'postgres',
-	nodes => 2, calm => 1, conf => "mgrepl.retry_autocommit = 0\nmgrepl.ddl_idle_timeout = 0\n", setup => q{
+	nodes => 2, calm => 1, conf => "mgrepl.debug_keep_unlogged = on\nmgrepl.retry_autocommit = 0\nmgrepl.ddl_idle_timeout = 0\n", setup => q{
 CREATE TABLE t (id int PRIMARY KEY, v int);
 INSERT INTO t SELECT g, 0 FROM generate_series(1, 9) g;
 CREATE INDEX plain ON t (v);

@@ -1,16 +1,25 @@
-# In transparent mode, UNLOGGED is ignored, so new tables and sequences are replicated.  A table
-# that is unlogged gives one warning for each session that writes to it.
+# UNLOGGED is ignored in both modes, so new tables and sequences are replicated.  The unlogged
+# tables of an extension give one warning for each session that writes to them, and no DDL empties
+# them.
 
 use strict;
 use warnings;
 
 use MgCluster;
+use PostgreSQL::Test::Utils;
 use Test::More;
 
 MgLogs::expect(qr/changes to unlogged table/);
 
 # Sessions choose transparent mode themselves.
-my $c = MgCluster->new(mode => 'optimistic', nodes => 2, calm => 1);
+my $c = MgCluster->new(mode => 'optimistic', nodes => 2, calm => 1, setup => q{
+CREATE TABLE parts (id int) PARTITION BY LIST (id);
+CREATE UNLOGGED TABLE own (id int PRIMARY KEY);
+CREATE UNLOGGED TABLE part2 PARTITION OF parts FOR VALUES IN (2);
+CREATE UNLOGGED TABLE child (id int REFERENCES own);
+ALTER EXTENSION plpgsql ADD TABLE own;
+ALTER EXTENSION plpgsql ADD TABLE part2;
+ALTER EXTENSION plpgsql ADD TABLE child});
 my $transparent = 'SET mgrepl.mode = transparent;';
 
 sub unlogged
@@ -36,8 +45,7 @@ sub warnings_of
 my $option = $c->try(1, 'CREATE TEMP TABLE o (a int GENERATED ALWAYS AS '
 	  . 'IDENTITY (UNLOGGED))')->{err} =~ /syntax\ error/x ? 'START 1' : 'UNLOGGED';
 
-is(warnings_of(<<"SQL"), '', 'transparent mode creates and fills them without a warning');
-$transparent
+is(warnings_of(<<"SQL"), '', 'they are created and filled without a warning');
 CREATE UNLOGGED TABLE stage (id serial PRIMARY KEY, v text,
 	n int GENERATED ALWAYS AS IDENTITY ($option));
 create /* unlogged */ UnLogged table unlogged
@@ -47,7 +55,6 @@ SELECT 2 AS id INTO UNLOGGED selected;
 EXPLAIN ANALYZE CREATE UNLOGGED TABLE explained AS SELECT 3 AS id;
 PREPARE into_it AS SELECT 4 AS id INTO UNLOGGED prepared;
 EXECUTE into_it;
-CREATE TABLE parts (id int) PARTITION BY LIST (id);
 CREATE UNLOGGED TABLE part1 PARTITION OF parts FOR VALUES IN (1);
 CREATE UNLOGGED SEQUENCE numbers;
 CREATE SCHEMA s CREATE UNLOGGED TABLE a (id int) CREATE UNLOGGED SEQUENCE b;
@@ -59,8 +66,8 @@ DO \$\$ BEGIN PERFORM 'ä'; CREATE UNLOGGED TABLE in_function (id int); END \$\$
 SELECT 'ä'\\; CREATE UNLOGGED TABLE first (id int)\\; CREATE UNLOGGED TABLE second (id int);
 INSERT INTO stage (v) VALUES ('one');
 SQL
-is(unlogged($_), '', "nothing is unlogged on node $_") for 1, 2;
-is(warnings_of(<<'SQL', 2), '', 'an optimistic session writes to them');
+is(unlogged($_), 'child own part2', "nothing new is unlogged on node $_") for 1, 2;
+is(warnings_of(<<'SQL', 2), '', 'another node writes to them');
 INSERT INTO stage (v) VALUES ('two');
 INSERT INTO unlogged (id) SELECT min(id) FROM stage;
 INSERT INTO parts VALUES (1);
@@ -82,19 +89,17 @@ $c->wait_synced($_) for 1, 2;
 $c->settle;
 is($c->sql(2, 'SELECT count(*) FROM altered'), 2, 'a crash does not empty them');
 
-# A function keeps its parse tree.
-$c->sql(1, <<"SQL");
+# A function keeps its parse tree, so the second call must get a notice too.
+my $made = $c->try(1, <<"SQL");
 CREATE FUNCTION make() RETURNS void LANGUAGE plpgsql
-	AS 'BEGIN CREATE UNLOGGED TABLE own (id int PRIMARY KEY); END';
+	AS 'BEGIN CREATE UNLOGGED TABLE by_function (id int PRIMARY KEY); END';
+SELECT make();
+DROP TABLE by_function;
 $transparent
 SELECT make();
-DROP TABLE own;
-SET mgrepl.mode = optimistic;
-SELECT make();
-CREATE UNLOGGED TABLE part2 PARTITION OF parts FOR VALUES IN (2);
-CREATE UNLOGGED TABLE child (id int REFERENCES own);
 SQL
-is(unlogged(2), 'child own part2', 'optimistic mode creates unlogged tables');
+is(scalar(() = $made->{err} =~ /NOTICE: .* ignoring\ UNLOGGED/gx), 2, 'both modes give a notice');
+is(unlogged(2), 'child own part2', '... and create a logged table');
 
 # ---- tables that are unlogged ----
 
@@ -108,7 +113,6 @@ for my $case (
 	[ 'part2', 'INSERT INTO parts VALUES (2)' ],
 	[ 'part2', "COPY parts FROM PROGRAM 'echo 2'" ],
 	[ 'child', 'TRUNCATE child' ],
-	[ 'fill',  'CREATE UNLOGGED TABLE fill AS SELECT 1; DROP TABLE fill' ],
 	[ '',      "INSERT INTO parts VALUES (1); COPY parts FROM PROGRAM 'echo 1'" ],
 	[ '',      'SELECT FROM own FOR UPDATE; EXPLAIN DELETE FROM own' ],
 	[ '',      'CREATE TEMP TABLE t AS SELECT 1; INSERT INTO t VALUES (1)' ],
@@ -117,15 +121,32 @@ for my $case (
 	is(warnings_of($case->[1]), $case->[0], ($case->[0] ? 'a' : 'no') . " warning: $case->[1]");
 }
 
-$c->refuses(1, "$transparent CREATE UNLOGGED TABLE late (id int REFERENCES own)",
+$c->refuses(1, 'CREATE UNLOGGED TABLE late (id int REFERENCES own)',
 	'0A000', qr/cannot\ be\ replicated/x, 'a new table cannot reference one');
 $c->sql(1, "$transparent CREATE UNLOGGED TABLE IF NOT EXISTS child (id int REFERENCES own);
 	ALTER TABLE own SET UNLOGGED");
 is(unlogged(2), 'child own part2', 'IF NOT EXISTS and SET UNLOGGED leave them unlogged');
 is($c->sql(2, 'SELECT sum(id) FROM own'), 15, 'and each node keeps its rows');
+
+# ---- DDL that conflicts with the rows of another node ----
+$c->sql(2, 'INSERT INTO child VALUES (7), (7), (NULL)');
+for my $ddl ('ALTER TABLE child ALTER id SET NOT NULL', 'ALTER TABLE child ADD CHECK (id < 7)',
+	'CREATE UNIQUE INDEX ON child (id)', 'ALTER TABLE child ADD v int NOT NULL')
+{
+	like($c->try(1, $ddl)->{err}, qr/ERROR.*rows in unlogged table "child"/s, "refused: $ddl");
+}
+is($c->sql(2, 'SELECT count(*) FROM child'), 3, 'the rows are still there');
+
+$c->unconfirmed(1, 'ALTER TABLE child ALTER id SET NOT NULL');
+$c->settle;
+is(join('', map { slurp_file($_) } glob $c->node(2)->data_dir . '/*/unlogged_rows.*'),
+	"7\n7\n\\N\n", 'a node that has missed the trial moves them to a file');
+
+$c->sql(2, 'INSERT INTO child VALUES (8)');
 $c->sql(1, "$transparent ALTER TABLE own SET LOGGED");
 $c->settle;
 is($c->sql(2, 'SELECT sum(id) FROM own'), 8, 'SET LOGGED replicates the rows of its node');
+is($c->sql(2, 'TABLE child'), 8, '... and empties no table that references it');
 
 my $lone = MgCluster->lone_server;
 my $r = $lone->try(1, "$transparent CREATE UNLOGGED TABLE u AS SELECT 1; DELETE FROM u;

@@ -107,7 +107,21 @@ sql('shop', 'CREATE UNLOGGED TABLE cache ()', 'CREATE PUBLICATION everything FOR
 	q{DO $$ BEGIN FOR i IN 1 .. 201 LOOP EXECUTE format('CREATE TABLE t%s ()', i); COMMIT; END LOOP; END $$});
 my $output = init('--dry-run', '--database=shop');
 like($output, qr/^0 .*warning: database "shop" has $_/s, "a warning: $_")
-  for '201 tables', 'unlogged tables.*public.cache', 'subscription "feed"', 'publication "everything"';
+  for '202 tables', 'subscription "feed"', 'publication "everything"';
+like($output, qr/rewrite unlogged table public.cache \(0 bytes\) of database "shop"/,
+	'an unlogged table is listed with its size');
+sql('shop', 'CREATE TABLE tag (name text)',
+	q{CREATE FUNCTION gone() RETURNS int LANGUAGE c AS 'mgrepl', 'mgrepl_lacks_need'},
+	q{UPDATE pg_proc SET probin = '$libdir/gone' WHERE proname = 'gone'});
+like(init('--dry-run'), qr/^0 .*warning: database "shop" uses library "\$libdir.gone"/s,
+	'a missing library gives a warning');
+if ((run_command([qw(pg_config --configure)]))[0] =~ /--with-icu/)
+{
+	sql('shop', q{CREATE COLLATION aged (provider = icu, locale = 'und')},
+		'CREATE INDEX ON tag (name COLLATE aged)',
+		q{UPDATE pg_collation SET collversion = 'old' WHERE collname = 'aged'});
+	refuses('a stale index', qr/another collation version.*REINDEX DATABASE shop.*REFRESH/s);
+}
 sql('shop', 'ALTER SUBSCRIPTION feed SET (slot_name = NONE)', 'DROP SUBSCRIPTION feed');
 sql('postgres', 'DROP DATABASE shop');
 

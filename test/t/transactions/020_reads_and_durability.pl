@@ -20,7 +20,7 @@ MgLogs::expect(
 # A member is not evicted while the test holds it still; it is suspected soon.
 # Appliers are paused, and other databases must not be replicated.
 my $c = MgCluster->new(databases => '',
-	nodes => 3, conf => "mgrepl.inactive_timeout = 120s\n", setup => q{
+	nodes => 3, conf => "mgrepl.inactive_timeout = 120s\nmgrepl.debug_keep_unlogged = on\n", setup => q{
 CREATE TABLE t (id int PRIMARY KEY, v text);
 INSERT INTO t SELECT g, 'v' || g FROM generate_series(1, 100) g;
 CREATE TABLE parts (id int PRIMARY KEY, v text) PARTITION BY RANGE (id);

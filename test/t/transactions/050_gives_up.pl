@@ -17,7 +17,7 @@ MgLogs::expect(
 # The others stand still for as long as a busy machine needs: that alone must not end the primary component.
 # Transactions must reach certification while appliers or other nodes are paused.
 my $c = MgCluster->new(mode => 'optimistic', main => 'postgres',
-	nodes => 3, calm => 1,
+	nodes => 3, calm => 1, conf => "mgrepl.debug_keep_unlogged = on\n",
 	node_conf => { 1 => "mgrepl.appliers = 1\n" }, setup => q{
 CREATE TABLE p (id int PRIMARY KEY, v int NOT NULL DEFAULT 0);
 CREATE TABLE child (id int PRIMARY KEY, pid int REFERENCES p);

@@ -55,6 +55,7 @@
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
+#include "pg/storage/served_database.h"
 #include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -62,6 +63,7 @@
 #include "pg/util/waits.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/ddl_inside.h"
+#include "pg/writeset/in_trial.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/ready.h"
 
@@ -737,6 +739,14 @@ mgrepl_database_put_aside(const char *name)
 {
 	Oid			database = get_database_oid(name, true);
 
+	if (OidIsValid(database) && mgrepl_in_trial() && mgrepl_served_is_claimed(database))
+	{
+		mgrepl_trial_differs = true;
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_DATABASE),
+				 errmsg("database \"%s\" already exists, and is in use; to replicate it, use "
+						"mgreplctl add-database", name)));
+	}
 	if (OidIsValid(database) && !mgrepl_database_is_replicated(database))
 		drop(name, database, false);
 	if (OidIsValid(get_database_oid(name, true)))

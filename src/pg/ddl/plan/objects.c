@@ -29,6 +29,7 @@
 #include "pg/catalog/ddl_reach.h"
 #include "pg/catalog/ddl_text.h"
 #include "pg/catalog/index_state.h"
+#include "pg/catalog/unlogged.h"
 #include "pg/ddl/plan/objects.h"
 #include "pg/ddl/plan/plan.h"
 #include "pg/ddl/plan/plan_int.h"
@@ -655,11 +656,11 @@ mgrepl_ddl_on_foreign_keys(DdlPlan *plan, List *constraints)
 		}
 
 		/* PostgreSQL's own error would puzzle a user who has specified UNLOGGED. */
-		if (!plan->unlogged && mgrepl_is_transparent() &&
+		if (!plan->unlogged && (mgrepl_is_transparent() || mgrepl_unlogged_is_ruled_out()) &&
 			has_persistence(constraint->pktable, RELPERSISTENCE_UNLOGGED))
 		{
 			mgrepl_ddl_refuse(plan, "would make a replicated table reference an unlogged table",
-							  "In transparent mode, new unlogged tables are replicated. "
+							  "New tables are always logged. "
 							  "Run ALTER TABLE ... SET LOGGED on the referenced table first.");
 			return;
 		}

@@ -176,6 +176,9 @@ mgrepl_ddl_keep_logged(PlannedStmt **pstmt, const char **sql)
 	edit_tree(&edit, mgrepl_ddl_explained(copy->utilityStmt));
 	if (!edit.changed)
 		return;
+	ereport(NOTICE,
+			(errmsg("ignoring UNLOGGED"),
+			 errdetail("Only logged tables and sequences can be replicated.")));
 
 	/* For CREATE TABLE AS, other nodes get a definition that is read from the catalogs. */
 	if (!IsA(stmt, CreateTableAsStmt))

@@ -1,8 +1,8 @@
 /*
- * pg/ddl/plan/persistence.h - in transparent mode, UNLOGGED is ignored.
+ * pg/ddl/plan/persistence.h - UNLOGGED is ignored, with a notice.
  *
  * The table or sequence is created as a logged one, and is replicated like any other.  See
- * docs/decisions/0035.
+ * docs/decisions/0035 and 0142.
  */
 #ifndef MGREPL_DDL_PLAN_PERSISTENCE_H
 #define MGREPL_DDL_PLAN_PERSISTENCE_H

@@ -3,9 +3,9 @@
  *
  * An applier takes a constraint as valid, because the origin has looked at the rows (pg/ddl/run.c).
  * The origin has not seen the rows that this node has in an unlogged table.  So these are looked
- * at here, behind the statement, and a table whose rows do not pass is emptied: it may lose them
- * in any crash.  PostgreSQL builds on valid constraints, in plans, in ATTACH PARTITION and in
- * SET NOT NULL.
+ * at here, behind the statement.  PostgreSQL builds on valid constraints, in plans, in ATTACH
+ * PARTITION and in SET NOT NULL.  If a row does not pass, this node refuses the statement in its
+ * trial.  A node that has missed the trial must apply it, and moves the table's rows to a file.
  *
  * A foreign key from such rows to a replicated table does not hold: another node deletes what
  * they refer to, and knows nothing of them.  So SET LOGGED checks the table's foreign keys before
@@ -24,6 +24,7 @@
 #include "commands/trigger.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
+#include "nodes/makefuncs.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
@@ -34,6 +35,8 @@
 
 #include "core/base.h"
 #include "pg/catalog/ddl_reach.h"
+#include "pg/catalog/unlogged.h"
+#include "pg/catalog/unlogged_gate.h"
 #include "pg/ddl/reconcile/before.h"
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/ddl/reconcile/unlogged.h"
@@ -42,7 +45,10 @@
 #include "pg/patch/error_texts.h"
 #include "pg/util/compat.h"
 #include "pg/util/run_as.h"
+#include "pg/writeset/capture_event.h"
 #include "pg/writeset/ddl_inside.h"
+#include "pg/writeset/in_trial.h"
+#include "pg/writeset/message_kinds.h"
 
 static bool
 is_unlogged(Oid relid)
@@ -64,6 +70,22 @@ mgrepl_ddl_has_own_rows(Oid relid)
 	return has;
 }
 
+/* The caller is about to discard the rows of this table, which it has locked. */
+static void
+refuse_or_save(Oid relid)
+{
+	if (!mgrepl_in_trial() || !mgrepl_unlogged_is_ruled_out())
+		mgrepl_unlogged_save_rows(relid);
+	else if (mgrepl_unlogged_has_rows(relid))
+	{
+		mgrepl_trial_differs = true;
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this node's rows in unlogged table \"%s\" conflict with the statement",
+						get_rel_name(relid))));
+	}
+}
+
 bool
 mgrepl_ddl_empty_unlogged(List *tables)
 {
@@ -83,6 +105,7 @@ mgrepl_ddl_empty_unlogged(List *tables)
 			if (is_unlogged(lfirst_oid(lc)))
 				relids = list_append_unique_oid(relids, lfirst_oid(lc));
 		LockRelationOid(relid, AccessExclusiveLock);
+		refuse_or_save(relid);
 		ereport(LOG,
 				(errmsg("mgrepl: truncating unlogged table \"%s.%s\" because its rows conflict with a replicated statement",
 						get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid))));
@@ -351,16 +374,62 @@ mgrepl_ddl_becomes_logged(Node *stmt)
 }
 
 void
+mgrepl_ddl_save_replaced_rows(Oid relid)
+{
+	if (!mgrepl_unlogged_is_ruled_out())
+		return;
+	LockRelationOid(relid, AccessExclusiveLock);
+	mgrepl_unlogged_save_rows(relid);
+}
+
+/* After an upgrade they keep their rows, which their own SET LOGGED checks. */
+void
 mgrepl_ddl_empty_referring(Oid relid)
 {
 	ListCell   *lc;
 
+	if (mgrepl_unlogged_is_ruled_out())
+		return;
 	foreach(lc, heap_truncate_find_FKs(list_make1_oid(relid)))
 		if (mgrepl_ddl_has_own_rows(lfirst_oid(lc)))
 			(void) mgrepl_ddl_empty_unlogged(list_make1_oid(lfirst_oid(lc)));
 }
 
+void
+mgrepl_ddl_apply_conversion(mg_reader *message)
+{
+	char		schema[NAMEDATALEN];
+	char		name[NAMEDATALEN];
+	Oid			relid;
+
+	mg_read_text(message, schema, sizeof(schema));
+	mg_read_text(message, name, sizeof(name));
+	if (!mg_reader_done(message))
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("could not decode the conversion of an unlogged table")));
+	relid = RangeVarGetRelid(makeRangeVar(schema, name, -1), AccessExclusiveLock, true);
+	if (!OidIsValid(relid) || get_rel_persistence(relid) != RELPERSISTENCE_UNLOGGED)
+		return;
+	if (get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE)
+		mgrepl_unlogged_convert_parent(relid);
+	else if (is_unlogged(relid))
+		refuse_or_save(relid);
+}
+
 /* ---- at the origin ---- */
+
+void
+mgrepl_ddl_capture_conversion(Oid relid)
+{
+	static mg_buf body;			/* kept, so that an error leaks nothing */
+
+	mg_buf_reset(&body);
+	mg_buf_put_u8(&body, MG_MESSAGE_CONVERSION);
+	mg_buf_put_text(&body, get_namespace_name(get_rel_namespace(relid)));
+	mg_buf_put_text(&body, get_rel_name(relid));
+	mgrepl_capture_message(&body);
+}
 
 static void
 hint_at_orphans(void *arg)
