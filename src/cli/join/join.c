@@ -234,14 +234,19 @@ find_member(join_plan *p)
 	return code;
 }
 
-/* mgrepl.join() has failed.  If it has examined a donor, repeating the command will not help. */
+/*
+ * mgrepl.join() has failed.  The cluster counts as unreachable if it has not admitted the node, or
+ * if no donor has answered.  For any other failure, repeating the command will not help.
+ */
 static int
 classify_refusal(const join_plan *p)
 {
-	PGresult   *row = cli_exec(p->own, "SELECT FROM mgrepl.transfer_progress"
-							   " WHERE role = 'joiner' AND peer <> ''");
-	int			code = PQresultStatus(row) != PGRES_TUPLES_OK ? CLI_FAILED :
-		PQntuples(row) > 0 ? CLI_REFUSED : CLI_NO_SERVER;
+	PGresult   *row = cli_exec(p->own, "SELECT coalesce("
+							   "(SELECT peer IS NULL OR peer = '' FROM mgrepl.transfer_progress"
+							   " WHERE role = 'joiner'), (SELECT value ^@ 'join refused'"
+							   " FROM mgrepl.status WHERE name = 'node_state_reason'), false)");
+	int			code = PQntuples(row) != 1 ? CLI_FAILED :
+		PQgetvalue(row, 0, 0)[0] == 't' ? CLI_NO_SERVER : CLI_REFUSED;
 
 	PQclear(row);
 	return code;
@@ -256,6 +261,8 @@ begin_copy(join_plan *p)
 
 	if (p->place.is_open && p->cluster != NULL && !cli_place_clear(&p->place))
 		return CLI_FAILED;
+	if (p->cluster != NULL && !cli_setup_try_address(&p->node, false))
+		return CLI_REFUSED;
 	if ((code = find_member(p)) != CLI_DONE)
 		return code;
 	if (!check_rights(p))

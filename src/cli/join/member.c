@@ -34,7 +34,8 @@ static const char invitation_sql[] =
 
 /* $1 is the major version of initdb. */
 static const char initdb_sql[] =
-"SELECT format('--%s=%s', replace(name, '_', '-'), value) FROM " PROPERTIES
+"SELECT '--locale=' || datcollate FROM pg_database WHERE datname = current_database()"
+" UNION ALL SELECT format('--%s=%s', replace(name, '_', '-'), value) FROM " PROPERTIES
 " AND datname = CASE WHEN " MAIN_IS_FROM_INITDB " THEN current_database() ELSE 'template0' END"
 " UNION ALL SELECT '--data-checksums' WHERE current_setting('data_checksums')::bool"
 " UNION ALL SELECT '--no-data-checksums'"

@@ -205,7 +205,7 @@ my ($libdir) = run_command([qw(pg_config --pkglibdir)]);
 symlink "$libdir/auto_explain.so", "$dir/rare.so";
 sql('a', "SELECT mgrepl.set('shared_preload_libraries', 'mgrepl, $dir/rare')");
 unlink "$dir/rare.so";
-like(joins('c', $tokens[1]), qr/^5 .*rare" of shared_preload_libraries/, 'join checks the libraries');
+like(joins('c', $tokens[1]), qr/^5 .*cannot take the donor's settings.*rare"/, 'join checks the libraries');
 is(traffic(), 'no copy', '... before it copies');
 sql('a', "SELECT mgrepl.set('shared_preload_libraries', 'mgrepl, auto_explain')");
 
@@ -217,10 +217,10 @@ my $strict = sql('a', 'SHOW mgrepl.sst_conninfo') . " sslmode=verify-ca sslrootc
 configure($_, 'mgrepl.sst_conninfo', $strict) for qw(a b);
 rewrite("$dir/root.crt", slurp_file("$dir/a/server.crt"));
 
-# The new node copies this name, but its machine has no such file.
+# The new node's machine has no such file.
 append_to_file("$dir/a/postgresql.conf", "ssl_cert_file = '$dir/absent.crt'\n");
 like(joins('c', $tokens[1], '--donor=b', '--dbname=postgres'),
-	qr/^0 .*certificate verify failed.*^donor a /ms,
+	qr/^0 .*certificate verify failed.*^copying .* from donor a$/ms,
 	"join uses only a donor that the members' root certificate verifies");
 is(sql('c', 'SHOW ssl_cert_file'), 'server.crt', 'a missing certificate is replaced');
 

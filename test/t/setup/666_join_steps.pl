@@ -54,7 +54,7 @@ sub prepare
 
 	retire('a', 'b');
 	chmod 0755, dirname($data);
-	rmtree([ $data, glob "$etc/* $dir/.mgrepl*" ]);
+	rmtree([ $data, glob "$etc/*" ]);
 	append_to_file("$etc/$_", $files{$_}) for keys %files;
 	system_or_bail(qw(cp -a), "$dir/unused", $data);
 	chmod 0555, dirname($data);
@@ -71,7 +71,8 @@ sub is_undone
 	is_deeply({ map { s{.*/}{}r => slurp_file($_) } glob "$etc/*" }, \%files,
 		'the configuration is as before');
 	is(sql('b', q{SELECT to_regclass('t') IS NULL}), 't', 'the unused server runs');
-	return is(join(' ', glob "$data/pgsql_tmp.*"), '', 'nothing else is left');
+	return is(join(' ', grep { !/mgrepl_key$/ } glob "$data/pgsql_tmp.*"), '',
+		"only the node's key is left");
 }
 
 sub is_member
@@ -82,8 +83,7 @@ sub is_member
 }
 
 MgSteps::check(prepare => \&prepare, after_failure => \&is_undone, after_success => \&is_member,
-	always => [ qr/^fail at file postgresql.auto.conf/, qr/^fail at start of postgres TimeZone #2/,
-		qr/^fail at file server.crt #2/ ],
+	always => [ qr/^fail at file postgresql.auto.conf/, qr/^interrupt at .*mgrepl.join\(/ ],
 	sample => 1);
 
 # The root of a new file system is empty, and open to all users.

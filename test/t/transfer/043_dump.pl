@@ -242,7 +242,7 @@ like($r->{hint}, qr/Drop|basebackup/, 'the hint says what to do');
 is($c->status($new, 'node_state'), 'OPEN', 'it is in no cluster');
 ok($c->try($new, 'INSERT INTO mine VALUES (1); DROP TABLE mine')->{ok}, 'it takes writes as before');
 my $writer = $c->session($new);
-$writer->run("BEGIN;\nCREATE TABLE mine (id int PRIMARY KEY)");
+$writer->run("SET mgrepl.replicate = off;\nBEGIN;\nCREATE TABLE mine (id int PRIMARY KEY)");
 my $refused = $c->session($new);
 $refused->start($join);
 $c->wait_sql($new, q{SELECT phase FROM mgrepl.transfer_progress WHERE role = 'joiner'}, 'choosing a donor');

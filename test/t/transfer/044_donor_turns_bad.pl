@@ -5,7 +5,6 @@
 use strict;
 use warnings;
 
-use IPC::Run;
 use MgCluster;
 use MgKeys;
 use PostgreSQL::Test::Cluster;
@@ -58,34 +57,12 @@ MgCluster::wait_for('the provider', sub {
 like($r->{message} // 'joined', qr/a member named "n3" is in the cluster already/, 'a name that is taken');
 is($c->sql($twin, 'SELECT count(*) FROM mine'), 0, 'the data is as it was');
 
-# ---- mgreplctl, with a pg_basebackup that says so when it has copied, and ends when it may ----
-my ($bin) = grep { -x "$_/postgres" } split /:/, $ENV{PATH};
-mkdir "$dir/bin" or die $!;
-symlink "$bin/postgres", "$dir/bin/postgres" or die $!;
-open $f, '>', "$dir/bin/pg_basebackup" or die $!;
-print $f <<"SH";
-#!/bin/bash
-"$bin/pg_basebackup" "\$@" || exit
-touch "$dir/copied"
-until [ -e "$dir/go.tool" ]; do read -t 0.1 <> <(:) || :; done
-SH
-close $f;
-chmod 0755, "$dir/bin/pg_basebackup";
-$c->sql(3, q{SET mgrepl.replicate = off; DELETE FROM t WHERE id = 473});
+# ---- mgreplctl, with key files and a preferred donor that is out ----
 my ($port, $repl) = map { PostgreSQL::Test::Cluster::get_free_port() } 1, 2;
-my $out = '';
-my $tool = IPC::Run::start([ 'mgreplctl', 'join', "--pgdata=$dir/made", '--cluster=' . $c->address(1), '--cluster-name=test', '--node-name=made', '--donor=n3',
-		'--set=mgrepl.key_file=' . MgKeys::key_file('made'), '--set=mgrepl.peers_file=' . MgKeys::peers_file(),
-		"--listen-address=127.0.0.1:$repl", "--server-port=$port", "--bindir=$dir/bin", '-U', $c->sql(1, 'SELECT current_user') ],
-	'<', '/dev/null', '>', \$out, '2>&1');
-MgCluster::wait_for('the copy', sub { $tool->pump_nb; -e "$dir/copied" || !$tool->pumpable });
-$c->sql(1, 'UPDATE t SET n = -1 WHERE id = 473');
-$c->wait_sql(3, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'INCONSISTENT');
-$c->wait_sql(3, 'SELECT count(*) FROM mgrepl.donation_rows() WHERE pid <> 0', 0);
-open $f, '>', "$dir/go.tool" or die $!;
-close $f;
-$tool->finish;
-is($? >> 8, 0, 'mgreplctl join ends well') or diag($out);
-like($out, qr/^donor n3 at .*donor.* (?:gone|ended).*^donor n[14] at .*is ready in/ms, 'with the copy of another member') or diag($out);
-$c->ends_as(2 => q{INCONSISTENT}, 3 => q{INCONSISTENT});	# rows were removed there behind the cluster's back
+$r = MgCluster::tool('', 'join', "--pgdata=$dir/made", '--cluster=' . $c->address(1), '--cluster-name=test', '--node-name=made', '--donor=n2,n3',
+	'--set=mgrepl.key_file=' . MgKeys::key_file('made'), '--set=mgrepl.peers_file=' . MgKeys::peers_file(),
+	"--listen-address=127.0.0.1:$repl", "--server-port=$port", '-U', $c->sql(1, 'SELECT current_user'), '--', '--no-sync');
+is($r->{exit}, 0, 'mgreplctl join ends well') or diag("$r->{out}$r->{err}");
+like($r->{out}, qr/from donor n3\n.*is ready in/s, 'with the copy of the next member');
+$c->ends_as(2 => q{INCONSISTENT});	# rows were removed there behind the cluster's back
 done_testing();

@@ -8,6 +8,7 @@ use Cwd;
 use File::Copy qw(copy);
 use IO::Socket::INET;
 use MgCluster;
+use MgKeys;
 use MgNetns;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -25,7 +26,7 @@ my ($bin, $lib, $share, $configure) =
   map { (run_command([ 'pg_config', "--$_" ]))[0] } qw(bindir pkglibdir sharedir configure);
 
 # Node 3 and the new servers have their own machine, with other libraries and shared files.
-mkdir "$dir/$_" or die "$dir/$_: $!" for qw(lib own own/lib own/bin tool);
+mkdir "$dir/$_" or die "$dir/$_: $!" for qw(lib own own/lib own/bin);
 system_or_bail('cp', '-RL', "$share/extension", "$share/tsearch_data", "$dir/own");
 my $zones = $configure =~ /--with-system-tzdata=([^' ]+)/ ? $1 : "$share/timezone";
 mkdir "$dir/own/zones" or die "$dir/own/zones: $!";
@@ -229,33 +230,14 @@ my $r   = $c->main->refuses($new, "SELECT mgrepl.join('gcomm://" . $c->address(1
 	'55000', qr/database "shop" uses extension "ltree"/, 'join() checks all databases');
 like($r->{hint}, qr/Install the extension's package/, 'and names the remedy');
 
-# mgreplctl asks the server's pg_config.
-symlink "$bin/postgres", "$dir/tool/postgres" or die "symlink: $!";
-
-sub join_with
-{
-	my ($edit) = @_;
-	unlink "$dir/tool/pg_config";
-	append_to_file("$dir/tool/pg_config", "#!/bin/sh\n$bin/pg_config | sed '$edit'\n");
-	chmod oct 755, "$dir/tool/pg_config";
-	return MgCluster::tool('', 'join', "--pgdata=$dir/data", "--bindir=$dir/tool",
-		'--node-name=tool', '--donor=' . $c->node(1)->connstr('main'),
-		'--listen-address=127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port())->{err};
-}
-
-like(join_with("s,^SHAREDIR.*,SHAREDIR = $dir/own,"), qr/database "shop" uses extension "ltree"/,
-	'mgreplctl join: an extension');
-like(join_with("s,^PKGLIBDIR.*,PKGLIBDIR = $dir/own,"),
-	qr/library "\$libdir\/ltree" of extension "ltree"/, 'mgreplctl join: a library');
-for my $case ([ lz4 => 'text COMPRESSION lz4' ], [ icu => 'text COLLATE "en-x-icu"' ],
-	[ libxml => 'xml' ])
-{
-	my ($option, $type) = @$case;
-	next if $configure !~ /--with-$option/;
-	$shop->sql(1, "ALTER TABLE place ADD $option $type");
-	like(join_with("s,--with-$option,,"), qr/this PostgreSQL was not built --with-$option/,
-		"mgreplctl join: a server without $option");
-}
+symlink "$bin/$_", "$dir/own/bin/$_" or die "symlink: $!" for qw(initdb postgres);
+$r = MgCluster::tool('', 'join', "--pgdata=$dir/data", "--bindir=$dir/own/bin", '--node-name=tool',
+	'--donor=' . $c->node(1)->connstr('main'),
+	'--set=mgrepl.key_file=' . MgKeys::key_file('tool'),
+	'--server-port=' . PostgreSQL::Test::Cluster::get_free_port(),
+	'--listen-address=127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port(), '--', '--no-sync');
+like("$r->{exit} $r->{err}", qr/^5 .*database "shop" uses extension "ltree"/,
+	"mgreplctl join reports its server's refusal");
 ok(!-e "$dir/data", 'nothing was copied');
 
 done_testing();

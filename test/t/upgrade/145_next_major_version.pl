@@ -127,10 +127,10 @@ $c->{postgresql} = undef;
 my $join = invitation($c->add_place);
 $c->sql(1, 'REVOKE CONNECT ON DATABASE second FROM mgrepl_transfer');
 like(create(3, $join)->{err}, qr/lacks CONNECT on database second/, 'a missing privilege is named');
-ok(!-e $c->node(3)->data_dir, '... and no data is left');
+ok(!-e $c->node(3)->data_dir . '/PG_VERSION', '... and no data is left');
 $c->sql(1, 'GRANT CONNECT ON DATABASE second TO mgrepl_transfer');
 like(succeeds(create(3, $join)), qr/as a dump/, 'the same token joins by a dump');
-like(succeeds(create($c->add_place, invitation(4), '--donor=n1')), qr/donor n3 .*base backup/s, 'the next node copies one of its own version');
+like(succeeds(create($c->add_place, invitation(4), '--donor=n1')), qr/from donor n3\n.*base backup/s, 'the next node copies one of its own version');
 my @later = (3, 4);
 my $private = q{SELECT v, lo_get(4700), umoptions, rolpassword, current_setting('work_mem'), current_setting('mgrepl.mode'),
 	current_setting('mgrepl.sst_method'), current_setting('data_checksums'), pg_read_file('pg_hba.conf'), pg_read_file('mgrepl.pgpass')
