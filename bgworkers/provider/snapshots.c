@@ -19,6 +19,7 @@
 #include "host/log/home.h"
 #include "host/os/statefile.h"
 #include "pg/condition/new_node.h"
+#include "pg/identity/last_view.h"
 #include "pg/lock/open_writers.h"
 #include "pg/node/donor.h"
 #include "pg/node/drain.h"
@@ -109,6 +110,9 @@ snapshot_loaded(void)
 		elog(ERROR, "mgrepl: the adopted position is missing");
 	CommitTransactionCommand();
 
+	/* A copy of files has the donor's last view, by which mgreplctl recognizes a node. */
+	if (is_prepared)
+		mgrepl_last_view_write(mg_node_offer(mgrepl_me.node));
 	mgrepl_history_note(MG_HISTORY_SHARED);
 	mgrepl_provider_remove_obsolete();
 	strlcpy(mgrepl_me.seeds, t->seeds, sizeof(mgrepl_me.seeds));

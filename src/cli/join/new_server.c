@@ -6,6 +6,7 @@
  */
 #include "cli/join/new_server.h"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cli/effective.h"
@@ -68,6 +69,24 @@ use_debian_files(join_plan *p)
 		cli_place_save_file(&p->place, mg_inherited_path(path, inherited));
 }
 
+/* The first line of postgresql.conf overrides no later choice of the administrator. */
+static bool
+preload_library(const join_plan *p)
+{
+	char		path[CLI_PATH_MAX];
+	char	   *old = cli_read_file(cli_server_path(&p->node.server, "postgresql.conf", path));
+	char	   *text = old != NULL ? psprintf(LIBRARIES " = 'mgrepl'\n%s", old) : NULL;
+	struct stat st;
+	bool		good = text != NULL && stat(path, &st) == 0 &&
+		cli_write_file(path, text, strlen(text), st.st_mode & 0777);
+
+	if (text != NULL && !good)
+		cli_error("could not write file \"%s\": %m", path);
+	free(old);
+	free(text);
+	return good;
+}
+
 /* `initdb` has the options that depend on the cluster, and the request is complete. */
 static bool
 create_files(join_plan *p, mg_program *initdb)
@@ -76,7 +95,7 @@ create_files(join_plan *p, mg_program *initdb)
 
 	return directory != NULL && run_initdb(p, directory, initdb) && write_request(directory) &&
 		cli_place_install(&p->place) &&
-		(!cli_server_is_debian(&p->node.server) || use_debian_files(p));
+		(cli_server_is_debian(&p->node.server) ? use_debian_files(p) : preload_library(p));
 }
 
 /* ---- the start ---- */
@@ -202,6 +221,22 @@ choose_archive_mode(join_plan *p)
 	return true;
 }
 
+/* Says so unless the server takes the donor's pg_hba.conf (pg/sst/donor_files.h). */
+static bool
+report_access_rules(const join_plan *p)
+{
+	char		is_copied[8] = "f";
+
+	if (!cli_server_is_debian(&p->node.server) && conf_get(&p->node.settings, "hba_file") == NULL &&
+		!cli_value(p->member, "SELECT current_setting('hba_file') ="
+				   " current_setting('data_directory') || '/pg_hba.conf'", NULL, is_copied,
+				   sizeof(is_copied)))
+		return false;
+	if (strcmp(is_copied, "t") != 0)
+		cli_say("the donor's pg_hba.conf is not copied: admit your clients with mgreplctl hba");
+	return true;
+}
+
 /* Without a token, the node has keys only if files provide them, by default as on the member. */
 static bool
 join_by_address(join_plan *p, conf *first)
@@ -232,7 +267,7 @@ choose_settings(join_plan *p, bool may_dump, conf *first)
 		return false;
 	return conf_set(settings, "mgrepl.cluster_name", join_fact_of(p, JOIN_CLUSTER_NAME)) &&
 		conf_set(settings, "mgrepl.database", join_fact_of(p, JOIN_DATABASE)) &&
-		take_port_and_socket(p) && choose_archive_mode(p) &&
+		take_port_and_socket(p) && choose_archive_mode(p) && report_access_rules(p) &&
 		(p->invited || join_by_address(p, first));
 }
 

@@ -4,6 +4,7 @@
 #include "postgres.h"
 
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "common/string.h"
 #include "lib/stringinfo.h"
@@ -165,6 +166,28 @@ take_rules(const char *name)
 	return rules;
 }
 
+/* The server would not start without a list of names that its rules refer to. */
+static void
+require_lists(const char *rules)
+{
+	char	   *rest = pstrdup(rules);
+	char	   *line;
+	char	   *word;
+
+	while ((line = strsep(&rest, "\n")) != NULL)
+	{
+		line[strcspn(line, "#\"")] = '\0';
+		while ((word = strsep(&line, " \t\r,")) != NULL)
+			if (word[0] == '@' && word[1] != '\0' && access(word + 1, R_OK) != 0)
+				ereport(ERROR,
+						(errcode_for_file_access(),
+						 errmsg("could not read file \"%s\", which the donor's access rules "
+								"refer to: %m", word + 1),
+						 errhint("Provide that file on this machine, or keep it in the donor's "
+								 "data directory with a name that ends in \".conf\".")));
+	}
+}
+
 static bool
 is_requested(void)
 {
@@ -187,6 +210,7 @@ mgrepl_donor_files_take(void)
 			strcmp(entry->d_name, IDENT_FILE) != 0)
 			take_entry(entry->d_name, is_included(rules, entry->d_name));
 	FreeDir(dir);
+	require_lists(rules);
 }
 
 static void

@@ -57,8 +57,8 @@ append_to_file("$dir/password", "secret\n");
 must('init', options('a'), qw(--node-name=a --invite= --network=127.0.0.1/32 --database=shop),
 	'--username=the boss', qw(-- --no-sync --wal-segsize=1 --auth-local=scram-sha-256),
 	"--pwfile=$dir/password");
-append_to_file(data('a') . '/readers', "app\n");
-append_to_file(data('a') . '/pg_hba.conf', "host all \@readers 10.0.0.0/8 scram-sha-256\n");
+append_to_file(data('a') . '/readers.conf', "app\n");
+append_to_file(data('a') . '/pg_hba.conf', "host all \@readers.conf 10.0.0.0/8 scram-sha-256\n");
 mkdir "$dir/space" or BAIL_OUT("mkdir: $!");
 is(sql('a', q{CREATE ROLE app LOGIN PASSWORD 'secret'}, 'CREATE TABLE t AS SELECT 1 AS id',
 		'SET mgrepl.replicate = off', "CREATE TABLESPACE fast LOCATION '$dir/space'"),
@@ -96,7 +96,7 @@ is(sql('b', 'TABLE t', q{SELECT pg_tablespace_location(oid) FROM pg_tablespace W
 	"1\n$dir/space.b", 'the node has the rows, and the tablespace where it was told');
 is(readlink(data('b') . '/pg_wal'), "$dir/wal.b", '... and so is its WAL');
 is(slurp_file(data('b') . "/$_"), slurp_file(data('a') . "/$_"), "... and the donor's $_")
-  for qw(pg_hba.conf pg_ident.conf readers);
+  for qw(pg_hba.conf pg_ident.conf readers.conf);
 is(join(' ', glob data('b') . '/pgsql_tmp.mgrepl_kept*'), '', '... and keeps no old data');
 
 # ---- a dump, as for a later major version, and no start ----
