@@ -63,7 +63,7 @@ $c->node(3)->stop;
 $previous->start($c, 3);
 $c->wait_sql(3, q{SELECT value ~ '^this node is halted' FROM mgrepl.status
 	WHERE name = 'node_state_reason'}, 't');
-like($c->status(3, 'node_state_reason'), qr/ format /, 'release 1.2 halts');
+like($c->status(3, 'node_state_reason'), qr/later release wrote/, 'release 1.2 halts');
 is($c->try(3, 'INSERT INTO roamed VALUES (0, 0)')->{sqlstate}, '57P03', '... and rejects writes');
 like($c->try(3, "\\c second\nINSERT INTO t VALUES ('old')")->{err}, qr/ERROR/,
 	'... also of rows in another database');
