@@ -125,7 +125,8 @@ join_session_admit(join_plan *p, const char *superuser)
 	append_name(&map, needs_map ? owner->pw_name : "");
 	append_name(&map, superuser);
 	appendPQExpBufferStr(&map, MG_JOIN_LOGIN_MARK);
-	good = add_line(p, "hba_file", rule.data) && (!needs_map || add_line(p, "ident_file", map.data));
+	good = add_line(p, "hba_file", rule.data) &&
+		(!needs_map || add_line(p, "ident_file", map.data));
 	termPQExpBuffer(&rule);
 	termPQExpBuffer(&map);
 	return good;
