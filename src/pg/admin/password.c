@@ -14,11 +14,10 @@
 #include "pg/admin/own_key.h"
 #include "pg/admin/password.h"
 #include "pg/util/compat.h"
-#include "sst/invitation.h"
+#include "sst/login.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_password_create);
 
-#define TRANSFER_ROLE	"mgrepl_transfer"
 #define COPY_BYTES		(MG_KEY_BYTES + MG_BOX_WRAP_BYTES)
 #define COPY_DIGITS		((size_t) 2 * COPY_BYTES)
 
@@ -58,7 +57,7 @@ void
 mgrepl_password_put_lines(StringInfo lines, const char *salt, const char *copies)
 {
 	const char *detail;
-	const char *verifier = get_role_password(TRANSFER_ROLE, &detail);
+	const char *verifier = get_role_password(MG_TRANSFER_ROLE, &detail);
 
 	if (verifier != NULL && strstr(verifier, salt) != NULL)
 		for (; is_copy(copies); copies += COPY_DIGITS)
@@ -77,7 +76,7 @@ write_password(const char *id, const uint8 secret[MG_KEY_BYTES])
 	mg_key_format(secret, password);
 	snprintf(path, sizeof(path), "pgsql_tmp." MG_TRANSFER_PASSFILE ".%d", MyProcPid);
 	fd = BasicOpenFilePerm(path, O_WRONLY | O_CREAT | O_TRUNC, S_IRUSR | S_IWUSR);
-	good = fd >= 0 && dprintf(fd, "# id %.16s\n*:*:*:" TRANSFER_ROLE ":%s\n", id, password) > 0;
+	good = fd >= 0 && dprintf(fd, "# id %.16s\n" MG_TRANSFER_ENTRY "%s\n", id, password) > 0;
 	if (fd >= 0 && close(fd) == 0 && good && durable_rename(path, MG_TRANSFER_PASSFILE, LOG) == 0)
 		return true;
 	ereport(LOG, (errmsg("mgrepl: could not write file \"%s\": %m", MG_TRANSFER_PASSFILE)));

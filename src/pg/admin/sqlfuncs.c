@@ -509,6 +509,15 @@ mgrepl_command_check_join(char *address)
 	(void) prepare_join(address);
 }
 
+/* A node that has come in with a token keeps the members' addresses, so that it finds them again. */
+static void
+command_join(MgCommandKind kind, const char *list, bool is_invited)
+{
+	command_run(kind, list);
+	if (is_invited)
+		mgrepl_arrival_record_members(list);
+}
+
 static Datum
 join(PG_FUNCTION_ARGS)
 {
@@ -522,9 +531,7 @@ join(PG_FUNCTION_ARGS)
 	/* A member of a superseded branch would otherwise stay with that branch's primary component. */
 	if (!PG_ARGISNULL(0) && mgrepl_condition_is_raised(MG_COND_OTHER_BRANCH))
 		leave_closed_cluster();
-	command_run(MG_COMMAND_JOIN, list);
-	if (is_invited)
-		mgrepl_arrival_record_members(list);
+	command_join(MG_COMMAND_JOIN, list, is_invited);
 	mgrepl_inherit_report();
 	if (!mgrepl_node_takes_work())
 		PG_RETURN_NULL();		/* a copy is on its way: the position is that of the data which it replaces */
@@ -627,6 +634,7 @@ static Datum
 rebuild(PG_FUNCTION_ARGS)
 {
 	char	   *address = PG_ARGISNULL(0) ? default_address() : text_to_cstring(PG_GETARG_TEXT_PP(0));
+	bool		is_invited = mgrepl_own_key_is_token(address);
 	const char *list;
 	bool		is_behind;
 	bool		is_member;
@@ -635,7 +643,7 @@ rebuild(PG_FUNCTION_ARGS)
 	if (is_closed() && !PG_ARGISNULL(0) && address[0] != '\0')
 	{
 		require_replacing_method();
-		command_run(MG_COMMAND_REBUILD, where_to(address, leave_closed_cluster));
+		command_join(MG_COMMAND_REBUILD, where_to(address, leave_closed_cluster), is_invited);
 		PG_RETURN_VOID();
 	}
 	is_behind = is_member_behind();
@@ -648,7 +656,7 @@ rebuild(PG_FUNCTION_ARGS)
 			mgrepl_turn_require(MG_TURN_REBUILD, NULL, "rebuild this node");
 		command_run(MG_COMMAND_LEAVE, "to rebuild");
 	}
-	command_run(MG_COMMAND_REBUILD, list);
+	command_join(MG_COMMAND_REBUILD, list, is_invited);
 	PG_RETURN_VOID();
 }
 

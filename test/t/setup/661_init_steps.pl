@@ -128,7 +128,7 @@ sub after_success
 }
 
 MgSteps::check(prepare => \&prepare_running, after_failure => \&after_failure,
-	after_success => \&after_success, sample => 2, always => [qr/^fail at statement SELECT mgrepl.invite/]);
+	after_success => \&after_success, sample => 2, always => [qr/^fail at statement .*CREATE ROLE/]);
 
 if ($ENV{MGREPL_LONG})
 {
