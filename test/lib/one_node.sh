@@ -20,6 +20,7 @@ case $1 in
 			mgrepl.listen_address = '127.0.0.1:$(mg_free_port 17401)'
 			${MG_MODE:+mgrepl.mode = $MG_MODE}
 			mgrepl.key_file = '$dir.key'
+			mgrepl.sst_conninfo = 'user=nobody sslmode=prefer'
 			listen_addresses = ''
 			unix_socket_directories = '$(dirname "$dir")'
 			log_line_prefix = '%m [%p] %e '

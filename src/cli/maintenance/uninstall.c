@@ -84,8 +84,8 @@ static const char preload_sql[] =
 " UNION ALL SELECT 'ALTER SYSTEM RESET ' || name FROM auto WHERE name = 'mgrepl_guard.derived'";
 
 /*
- * Removes the lines that cli/access.c has marked.  The server writes the file, which may be on
- * another machine.  It does so in place, after it has saved a copy.
+ * Removes the lines that pg/access/records.c has marked.  The server writes the file, which may be
+ * on another machine.  It does so in place, after it has saved a copy.
  */
 static const char hba_sql[] =
 "DO $$DECLARE path text := current_setting('hba_file'); was bytea := pg_read_binary_file(path);"

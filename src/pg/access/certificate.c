@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/string.h"
+#include "libpq/libpq.h"
 #include "miscadmin.h"
 #include "storage/fd.h"
 #include "utils/builtins.h"
@@ -20,6 +21,7 @@
 #include "pg/config/files.h"
 #include "pg/util/clock.h"
 #include "pg/util/guc.h"
+#include "pg/util/run_as.h"
 #include "sst/login.h"
 
 #define CERT_FILE		"server.crt"
@@ -158,6 +160,39 @@ has_ssl(const List *config, bool wanted)
 	return value != NULL && parse_bool(value, &is_on) && is_on == wanted;
 }
 
+/* postgresql.auto.conf cannot override the command line. */
+static bool
+names_missing_file(const char *setting)
+{
+	const char *path = mgrepl_config_value(mgrepl_config_command_line(), setting);
+
+	return path != NULL && !is_readable(path);
+}
+
+/*
+ * Loads the files and the other TLS settings into this process, as a reload of the postmaster does.
+ * With "ssl = on", an error in them would prevent the next start.
+ */
+static void
+require_usable(const char *cert, const char *key)
+{
+	volatile bool is_usable = false;
+
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		MG_RUN_ASSIGN(ssl_cert_file, unconstify(char *, cert));
+		MG_RUN_ASSIGN(ssl_key_file, unconstify(char *, key));
+		is_usable = secure_initialize(false) == 0;
+	}
+	MG_END_RUN();
+	if (!is_usable)
+		ereport(ERROR,
+				(errcode(ERRCODE_CONFIG_FILE_ERROR),
+				 errmsg("could not enable TLS with certificate \"%s\"", cert),
+				 errhint("The server log has the reason. Correct the files or the ssl_* "
+						 "settings.")));
+}
+
 const char *
 mgrepl_certificate_obstacle(MgCertificateOccasion occasion)
 {
@@ -171,6 +206,8 @@ mgrepl_certificate_obstacle(MgCertificateOccasion occasion)
 		 pg_str_endswith(ssl->filename, PG_AUTOCONF_FILENAME) ||
 		 mgrepl_config_find(mgrepl_config_command_line(), "ssl") != NULL))
 		return "ssl is off";
+	if (names_missing_file("ssl_cert_file") || names_missing_file("ssl_key_file"))
+		return "the command line names a certificate or key that cannot be read";
 	return NULL;
 }
 
@@ -195,8 +232,11 @@ mgrepl_certificate_provide(MgCertificateOccasion occasion)
 	}
 	if (is_copied(occasion) || !is_readable(CERT_FILE) || !is_readable(KEY_FILE))
 		generate();
-	if (!is_readable(cert) || !is_readable(key))
+	if (is_readable(cert) && is_readable(key))
+		require_usable(cert, key);
+	else
 	{
+		require_usable(CERT_FILE, KEY_FILE);
 		mgrepl_config_alter("ssl_cert_file", CERT_FILE);
 		mgrepl_config_alter("ssl_key_file", KEY_FILE);
 	}

@@ -24,6 +24,12 @@ is($c->sql(2, 'SHOW ssl'), 'off', '... unless its operator has turned ssl off');
 is($c->sql(1, 'SELECT error IS NULL FROM mgrepl.check_donors()'), 't', 'that node remains a donor');
 
 $c->node(2)->adjust_conf('postgresql.conf', 'ssl', undef);
+$c->alter_system(2, ssl_ca_file => 'missing.crt');
+$c->wait_log(2, qr/could not enable TLS/);
+unlike(PostgreSQL::Test::Utils::slurp_file($c->node(2)->data_dir . '/postgresql.auto.conf'),
+	qr/^ssl =/m, 'ssl stays off if the server would not start with it');
+
+$c->sql(2, 'ALTER SYSTEM RESET ssl_ca_file');
 $c->node(2)->reload;
 ok($c->wait_sql($_, $requires), "node $_ requires TLS when all have a certificate") for $c->all;
 is($c->sql(1, 'SELECT error IS NULL FROM mgrepl.check_donors()'), 't', '... and transfers work');
