@@ -18,10 +18,15 @@
 #include "pg/node/shmem.h"
 #include "pg/sst/options.h"
 #include "pg/sst/sst.h"
+#include "pg/submit/wait.h"
 #include "pg/util/guc.h"
 #include "pg/util/names.h"
+#include "pg/util/waits.h"
 #include "sst/login.h"
 #include "sst/tls.h"
+
+#define PROVIDER_START_MS	30000
+#define POLL_MS				50
 
 static const char files_sql[] =
 "SELECT name, pg_catalog.convert_from(content, 'SQL_ASCII') FROM mgrepl.transfer_files()"
@@ -69,12 +74,25 @@ mgrepl_arrival_switch_database(void)
 		mgrepl_config_alter("mgrepl.database", mgrepl_cluster_database);
 }
 
-/* The provider reads the names when it leaves the state OPEN. */
+/*
+ * The provider reads the names for each attempt to join, but a member keeps its own.  A node with a
+ * cluster's data looks like a member until its provider has started.
+ */
+static bool
+is_outside_cluster(void)
+{
+	int64		end_us = mgrepl_deadline(PROVIDER_START_MS);
+	MgNodeState state;
+
+	while ((state = mgrepl_node_state()) == MG_NODE_NON_PRIMARY && !mgrepl_deadline_passed(end_us))
+		mgrepl_sleep(POLL_MS, MG_WAIT_PROVIDER);
+	return state == MG_NODE_OPEN || state == MG_NODE_PRIMARY;
+}
+
 static bool
 may_take(const char *name, const char *present, const char *invited)
 {
-	return strcmp(present, invited) == 0 ||
-		(!is_configured(name) && mgrepl_node_state() == MG_NODE_OPEN);
+	return strcmp(present, invited) == 0 || (!is_configured(name) && is_outside_cluster());
 }
 
 static void

@@ -22,7 +22,7 @@ sub configure
 	my ($node, $more) = @_;
 	my $port = PostgreSQL::Test::Cluster::get_free_port();
 
-	# Only the first three settings are needed.  The others suit a busy machine.
+	# Only the first three settings are needed.  The others suit this test and a busy machine.
 	$node->append_conf('postgresql.conf', <<~"END" . ($more // ''));
 		shared_preload_libraries = 'mgrepl'
 		listen_addresses = '127.0.0.1'
@@ -30,6 +30,7 @@ sub configure
 		mgrepl.suspect_timeout = 60s
 		mgrepl.inactive_timeout = 300s
 		max_connections = 30
+		wal_keep_size = 64MB
 		shared_buffers = 16MB
 		END
 	return $node;
