@@ -7,6 +7,7 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
+#include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
 #include "commands/dbcommands.h"
 #include "commands/extension.h"
@@ -34,7 +35,9 @@
 #include "pg/util/extension.h"
 #include "pg/util/guc.h"
 #include "pg/util/recode.h"
+#include "pg/util/run_as.h"
 #include "pg/util/visit.h"
+#include "sst/unsupported.h"
 
 /* Such a transaction may create tables that get no trigger.  The caller's own waits for us. */
 static void
@@ -205,6 +208,35 @@ adopt(Oid database, const char *visitor)
 		mgrepl_visit_raise(database, error);
 }
 
+/* Only superusers can read all columns of pg_subscription. */
+static void
+check_subscriptions(const List *databases)
+{
+	MgRun		run;
+
+	mgrepl_run_begin(&run, BOOTSTRAP_SUPERUSERID, MG_RUN_DEFINER);
+	mgrepl_run_set("search_path", "pg_catalog, pg_temp");
+	if (SPI_connect() != SPI_OK_CONNECT ||
+		SPI_execute("SELECT oid, is_obstacle, datname, problem, hint FROM "
+					MG_UNSUPPORTED_SUBSCRIPTIONS, true, 0) != SPI_OK_SELECT)
+		elog(ERROR, "mgrepl: could not read the subscriptions");
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		HeapTuple	row = SPI_tuptable->vals[i];
+		TupleDesc	desc = SPI_tuptable->tupdesc;
+		int			elevel = SPI_getvalue(row, desc, 2)[0] == 't' ? ERROR : WARNING;
+
+		if (list_member_oid(databases, atooid(SPI_getvalue(row, desc, 1))))
+			ereport(elevel,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("database \"%s\" %s", SPI_getvalue(row, desc, 3),
+							SPI_getvalue(row, desc, 4)),
+					 errhint("%s", SPI_getvalue(row, desc, 5))));
+	}
+	SPI_finish();
+	mgrepl_run_end(&run);
+}
+
 void
 mgrepl_adopt_databases(void)
 {
@@ -225,6 +257,7 @@ mgrepl_adopt_databases(void)
 		(MyDatabaseId == main_database && mgrepl_unlogged_list_pending() != NIL))
 		require_unused_transaction();
 	mgrepl_adopt_check_main();
+	check_subscriptions(lcons_oid(main_database, list_copy(oids)));
 	mgrepl_fit_require_for_cluster(lcons_oid(main_database, list_copy(oids)));
 	adopt(main_database, "mgrepl_adopt_main_database");
 	foreach(cell, oids)

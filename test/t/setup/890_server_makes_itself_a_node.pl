@@ -10,6 +10,7 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 
 MgLogs::expect_outage();
+MgLogs::expect(qr/has subscription "feed"/, qr/were not subscribed|is not connected/);
 
 my $bound = 'user=mgrepl_transfer passfile=mgrepl.pgpass'
   . ' sslmode=require channel_binding=require sslrootcert=/nonexistent';
@@ -89,7 +90,13 @@ my $first = stock_server('first', "mgrepl.database = 'main'\nmgrepl.cluster_name
 sql($first, 'CREATE DATABASE main', 'postgres');
 sql($first, 'CREATE EXTENSION mgrepl; CREATE TABLE t (id int PRIMARY KEY)');
 $first->backup('standby');
-like(sql($first, 'SELECT mgrepl.bootstrap()'), qr/^[-\w]+:\d+$/, 'a cluster begins');
+sql($first, q{CREATE SUBSCRIPTION feed CONNECTION '' PUBLICATION p
+	WITH (connect = false, slot_name = NONE, two_phase)}, 'postgres');
+my (undef, $gtid, $messages) = $first->psql('main', 'SELECT mgrepl.bootstrap()');
+like($gtid, qr/^[-\w]+:\d+$/, 'a cluster begins');
+like($messages, qr/WARNING: .*"postgres" has subscription "feed", which will stop/,
+	'... with the warnings of mgreplctl init');
+is(sql($first, 'DROP SUBSCRIPTION feed', 'postgres'), '', '... whose advice can be followed');
 like(sql($first, q{SET mgrepl.transfer_networks = '10.0.0.1'}), qr/prefix length/,
 	'a network is checked');
 
