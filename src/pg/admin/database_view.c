@@ -180,7 +180,12 @@ has_objects(Oid database)
 static bool
 has_local_data(const Database *database)
 {
-	return database->has_files && !database->is_replicated && has_data(database->oid);
+	/* Only an excluded database is judged by its files, which do not show functions or views. */
+	bool		is_wanted = database->oid >= FirstNormalObjectId &&
+		mgrepl_guc_lists_database(NameStr(database->name));
+
+	return database->has_files && !database->is_replicated &&
+		(is_wanted || has_data(database->oid));
 }
 
 /* The main database has mgrepl's tables, and may have been created only for them. */

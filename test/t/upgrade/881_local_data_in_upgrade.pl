@@ -35,7 +35,7 @@ RESET ROLE;
 CREATE DATABASE crm;
 CREATE DATABASE shop;
 \c crm
-CREATE TABLE t (v text);
+CREATE UNLOGGED TABLE t (v text);
 \c shop
 CREATE TABLE t (v text)});
 my ($crm, $shop) = map { $c->in($_) } qw(crm shop);
@@ -124,7 +124,7 @@ is(join('', map { slurp_file($_) } glob $c->node(1)->data_dir . '/*/unlogged_row
 my $added = MgCluster::tool('', 'add-database', '-d', $c->node(2)->connstr('postgres'), 'crm');
 is($added->{exit}, 0, 'the database is added') or diag($added->{err});
 $crm->sql(3, q{INSERT INTO t VALUES ('shared')});
-is($crm->sql(1, $contents), 'new,old 2,shared', 'all nodes serve it');
+is($crm->sql(1, $contents), 'new,old 2,shared', 'all nodes serve it, with a logged table');
 is($c->in('crm_unreplicated')->sql(1, $contents), 'old 1', '... and keep their previous contents');
 
 # ---- a state transfer replaces the contents of the node that serves ----
