@@ -59,7 +59,10 @@ may_donate(PGconn *conn, mg_trouble *trouble)
 	return good;
 }
 
-/* Could this server take a copy of the donor's files? */
+/*
+ * Could this server take a copy of the donor's files?  Outdated SQL objects cannot tell, but a node
+ * must be able to return before their update.  The transfer itself makes the same checks.
+ */
 static bool
 files_would_fit(PGconn *conn, bool must_serve, mg_trouble *trouble)
 {
@@ -71,9 +74,11 @@ files_would_fit(PGconn *conn, bool must_serve, mg_trouble *trouble)
 	here.is_server = false;		/* a session must not keep the donor's libraries loaded */
 	if (!mgrepl_swap_possible(why, sizeof(why)))
 		good = mg_trouble_is(trouble, MGREPL_SWAP_HINT, "%s", why);
+	else if (!mg_donor_describe(conn, must_serve, data, trouble))
+		good = strcmp(trouble->state, "42883") == 0;
 	else
-		good = mg_donor_describe(conn, must_serve, data, trouble) &&
-			mg_fit_donor(conn, data, &here, trouble) && mgrepl_sst_would_have_room(data, trouble);
+		good = mg_fit_donor(conn, data, &here, trouble) &&
+			mgrepl_sst_would_have_room(data, trouble);
 	pfree(data);
 	return good;
 }

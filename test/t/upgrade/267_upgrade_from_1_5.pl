@@ -1,5 +1,5 @@
 # After a crash of all nodes, the current build applies what 1.5 has logged, from a node's own log
-# and by IST.
+# and by IST.  A state transfer works before the extension is updated.
 
 use strict;
 use warnings;
@@ -9,9 +9,11 @@ use MgCluster;
 use MgRelease;
 use Test::More;
 
+MgLogs::expect(qr/mgrepl: snapshot:/);
+
 my $old = MgRelease->new('1.5');
 my $c = $old->cluster(nodes => 3, mode => 'transparent',
-	conf => "max_prepared_transactions = 5\n", setup => q{
+	conf => $MgCluster::transfer_conf . "max_prepared_transactions = 5\n", setup => q{
 CREATE DATABASE shop;
 \c shop
 CREATE EXTENSION mgrepl;
@@ -44,6 +46,10 @@ $shop->sql(2, q{COMMIT PREPARED 'old'});
 is($shop->sql($_, 'TABLE job ORDER BY id'), "1|2\n2|1\n4|3", "node $_ has all changes") for $c->all;
 $shop->sql($_, 'INSERT INTO orders DEFAULT VALUES') for $c->all;
 is($shop->sql(2, 'SELECT count(placed) FROM orders'), 6, 'a sequence continues on all nodes');
+
+$c->command(3, 'SELECT mgrepl.rebuild()');
+MgRelease::wait_for_all($c);
+is($shop->sql(3, 'SELECT count(*) FROM orders'), 6, 'a node is rebuilt from outdated SQL objects');
 
 $c->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for $c->all;
 $shop->sql(1, 'ALTER EXTENSION mgrepl UPDATE');
