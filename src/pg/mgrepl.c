@@ -66,6 +66,7 @@
 #include "pg/util/defaults.h"
 #include "pg/util/guc.h"
 #include "pg/util/names.h"
+#include "pg/writeset/custom_settings.h"
 
 PG_MODULE_MAGIC;
 
@@ -162,6 +163,7 @@ _PG_init(void)
 	mgrepl_cancel_packet_install();
 	mgrepl_acting_install();
 	mgrepl_ddl_constants_install();
+	mgrepl_custom_settings_install();
 	mgrepl_ddl_inlined_install();
 	mgrepl_capture_install_stand_in();
 	mgrepl_hide_install();

@@ -68,6 +68,7 @@
 #include "pg/writeset/across.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/cost.h"
+#include "pg/writeset/custom_settings.h"
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/ddl_script.h"
 #include "pg/writeset/footprint.h"
@@ -97,6 +98,8 @@ cut_back(const MgPosition *to)
 
 	for (uint32 i = to->n_notified; i < mgrepl_open.at.n_notified; i++)
 		(void) hash_search(mgrepl_open.is_notified, &mgrepl_open.notified[i], HASH_REMOVE, NULL);
+
+	mgrepl_custom_settings_cut_back(to->bytes);
 
 	/* The file may stay too long: it is written and read by offset. */
 	if (to->bytes < mgrepl_open.spilled)
@@ -170,6 +173,7 @@ void
 mgrepl_capture_statement(const char *sql)
 {
 	static mg_buf body;			/* kept, so that an error leaks nothing */
+	List	   *blanks;
 
 	mgrepl_ddl_require_readable(sql);
 	mgrepl_large_object_settle();	/* it may be about them */
@@ -177,10 +181,11 @@ mgrepl_capture_statement(const char *sql)
 	if (mgrepl_across_holds_names())
 		mgrepl_value_tell_named();
 	mg_buf_reset(&body);
-	mgrepl_ddl_encode(&body, sql);
+	blanks = mgrepl_ddl_encode(&body, sql);
 	mgrepl_open_begin_event();
 	mgrepl_open_put_body(&body);
 	mgrepl_open_end_event(MG_EVENT_STATEMENT, 0, MG_LOCAL_BARRIER, NULL, NULL);
+	mgrepl_custom_settings_keep_blanks(blanks, mgrepl_open.at.bytes - body.len);
 }
 
 static Oid

@@ -91,6 +91,7 @@
 #include "pg/util/run_as.h"
 #include "pg/writeset/across.h"
 #include "pg/writeset/capture_event.h"
+#include "pg/writeset/custom_settings.h"
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/ddl_script.h"
 #include "pg/writeset/names.h"
@@ -879,6 +880,13 @@ mgrepl_ddl_call_local(const DdlCall *call, const DdlPlan *plan)
 	PG_END_TRY();
 }
 
+/* Other nodes receive the rows that the query or the triggers of these statements produce. */
+static bool
+runs_code_only_here(Node *parsetree)
+{
+	return IsA(mgrepl_ddl_explained(parsetree), CreateTableAsStmt) || IsA(parsetree, TruncateStmt);
+}
+
 /*
  * What event triggers change is captured as rows: those of ddl_command_start come
  * before the statement, those of the others behind it.  So they are fired here
@@ -900,6 +908,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 
 	if (fires)
 		part.context = PROCESS_UTILITY_SUBCOMMAND;
+	mgrepl_custom_settings_begin();
 	PG_TRY();
 	{
 		const DdlPlan *plan = planned;
@@ -910,6 +919,8 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			EventTriggerDDLCommandStart(parsetree);
 			plan = plan_behind_triggers(parsetree, planned);
 		}
+		if (!runs_code_only_here(parsetree))
+			mgrepl_custom_settings_watch(); /* after the event triggers, which also fire only here */
 		part = with_present_meaning(&part, sql);
 		mgrepl_sequence_settle_for(parsetree, mgrepl_ddl_inside.restarted);
 		mgrepl_database_hold(parsetree);
@@ -982,6 +993,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			mgrepl_row_names_lock(plan->renamed);
 			mgrepl_ddl_lock_reached(parsetree, plan->held);
 		}
+		mgrepl_custom_settings_fill_blanks();
 		mgrepl_digest_capture(touched);
 		mgrepl_type_oids_capture();
 		capture_keys(plan);
@@ -994,6 +1006,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 	}
 	PG_FINALLY();
 	{
+		mgrepl_custom_settings_end();
 		mgrepl_type_oids_restore(outer_oids);
 		mgrepl_digest_end(touched);
 		if (cleanup)

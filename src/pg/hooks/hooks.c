@@ -97,6 +97,7 @@
 #include "pg/util/guc.h"
 #include "pg/util/log_redact.h"
 #include "pg/writeset/across.h"
+#include "pg/writeset/custom_settings.h"
 
 static shmem_request_hook_type prev_shmem_request = NULL;
 static shmem_startup_hook_type prev_shmem_startup = NULL;
@@ -434,6 +435,8 @@ run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	mgrepl_guard_utility(pstmt->utilityStmt);
 	mgrepl_export_check_utility(pstmt->utilityStmt);
 	mgrepl_secrets_check_utility(pstmt->utilityStmt);
+	if (IsA(pstmt->utilityStmt, VariableShowStmt))
+		mgrepl_custom_settings_note_read(((VariableShowStmt *) pstmt->utilityStmt)->name);
 	mgrepl_ddl_process_utility(pstmt, text, read_only_tree, context, params, env, dest, qc);
 	mgrepl_unlogged_after_utility(pstmt->utilityStmt);
 	mgrepl_operator_end_loans(loans);

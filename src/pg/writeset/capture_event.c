@@ -151,17 +151,14 @@ open_file(void)
 }
 
 static void
-spill(void)
+write_to_file(uint64 position, const char *bytes, uint32 len)
 {
 	uint32		done = 0;
 
-	if (mgrepl_open.file <= 0)
-		open_file();
-
-	while (done < (uint32) mgrepl_open.buf.len)
+	while (done < len)
 	{
-		int			n = FileWrite(mgrepl_open.file, mgrepl_open.buf.data + done, mgrepl_open.buf.len - done,
-								  (off_t) mgrepl_open.spilled + done, WAIT_EVENT_BUFFILE_WRITE);
+		int			n = FileWrite(mgrepl_open.file, unconstify(char *, bytes) + done, len - done,
+								  (off_t) position + done, WAIT_EVENT_BUFFILE_WRITE);
 
 		if (n <= 0)
 		{
@@ -173,7 +170,26 @@ spill(void)
 		}
 		done += n;
 	}
-	mgrepl_open.spilled += done;
+}
+
+/* An event is either in the file or in memory as a whole. */
+void
+mgrepl_open_overwrite(uint64 position, const char *bytes, uint32 len)
+{
+	MG_ASSERT(mgrepl_open.open && position + len <= mgrepl_open.at.bytes);
+	if (position < mgrepl_open.spilled)
+		write_to_file(position, bytes, len);
+	else
+		memcpy(mgrepl_open.buf.data + (position - mgrepl_open.spilled), bytes, len);
+}
+
+static void
+spill(void)
+{
+	if (mgrepl_open.file <= 0)
+		open_file();
+	write_to_file(mgrepl_open.spilled, mgrepl_open.buf.data, mgrepl_open.buf.len);
+	mgrepl_open.spilled += mgrepl_open.buf.len;
 	resetStringInfo(&mgrepl_open.buf);
 
 	/* One huge row must not keep its memory for the rest of the transaction. */

@@ -191,6 +191,9 @@ extern void mgrepl_open_end_event(mg_event_type type, uint32 table, uint8 flags,
 								  const ItemPointerData *old, const ItemPointerData *new);
 extern void mgrepl_open_put_body(const mg_buf *body);
 
+/* Replaces bytes in the body of one finished event.  "position" counts as MgPosition.bytes does. */
+extern void mgrepl_open_overwrite(uint64 position, const char *bytes, uint32 len);
+
 /* True if the present transaction has something to replicate. */
 extern bool mgrepl_capture_pending(void);
 

@@ -11,6 +11,7 @@
 #include "core/buf.h"
 #include "pg/node/format.h"
 #include "pg/util/compat.h"
+#include "pg/writeset/custom_settings.h"
 #include "pg/writeset/environment.h"
 #include "pg/writeset/statement.h"
 
@@ -141,11 +142,24 @@ mgrepl_statement_environment(void)
 	return text.data;
 }
 
-void
+bool
+mgrepl_statement_withholds_settings(void)
+{
+	Settings   *settings = palloc0(sizeof(Settings));
+
+	carry_own(settings);
+	for (int i = 0; i < settings->n; i++)
+		if (mgrepl_custom_settings_is_withheld(settings->names[i]))
+			return true;
+	return false;
+}
+
+List *
 mgrepl_ddl_encode(mg_buf *body, const char *sql)
 {
 	Settings   *settings = palloc0(sizeof(Settings));
 	size_t		sql_len = strlen(sql);
+	List	   *blanks = NIL;
 
 	for (int i = 0; i < lengthof(carried_settings); i++)
 		carry(settings, carried_settings[i]);
@@ -165,11 +179,18 @@ mgrepl_ddl_encode(mg_buf *body, const char *sql)
 	mg_buf_put_u16(body, (uint16_t) settings->n);
 	for (int i = 0; i < settings->n; i++)
 	{
+		if (mgrepl_custom_settings_is_withheld(settings->names[i]))
+		{
+			blanks = mgrepl_custom_settings_put_blank(blanks, body, settings->names[i],
+													  settings->values[i]);
+			continue;
+		}
 		mg_buf_put_text(body, settings->names[i]);
 		mg_buf_put_text(body, settings->values[i]);
 	}
 	mg_buf_put_u32(body, (uint32_t) sql_len);
 	mg_buf_put(body, sql, sql_len);
+	return blanks;
 }
 
 void

@@ -11,6 +11,7 @@
 
 #include "postgres.h"
 #include "datatype/timestamp.h"
+#include "nodes/pg_list.h"
 
 #include "core/buf.h"
 #include "core/writeset.h"
@@ -39,8 +40,14 @@ typedef struct MgStatement
  */
 extern Oid	mgrepl_statement_type_seed;
 
-/* Encodes the body of a STATEMENT event: the SQL text with the present environment. */
-extern void mgrepl_ddl_encode(mg_buf *body, const char *sql);
+/*
+ * Encodes the body of a STATEMENT event: the SQL text with the present environment.  Returns the
+ * entries that it has left blank (pg/writeset/custom_settings.h).
+ */
+extern List *mgrepl_ddl_encode(mg_buf *body, const char *sql);
+
+/* Would that function leave an entry blank? */
+extern bool mgrepl_statement_withholds_settings(void);
 
 /* The role and PostgreSQL's settings of that environment, as a text that is only to be compared. */
 extern char *mgrepl_statement_environment(void);

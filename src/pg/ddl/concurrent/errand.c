@@ -49,7 +49,7 @@ mgrepl_errand_ask(MgQuestionKind kind, const char *schema, const char *name)
 	mg_buf_put_text(&question, schema);
 	mg_buf_put_text(&question, name);
 	if (kind == MG_QUESTION_BUILD)
-		mgrepl_ddl_encode(&question, "");
+		(void) mgrepl_ddl_encode(&question, "");
 	if (question.len > MGREPL_QUESTION_BYTES)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),

@@ -37,6 +37,8 @@
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_collation.h"
+#include "catalog/pg_depend.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_inherits.h"
 #include "commands/defrem.h"
@@ -54,6 +56,7 @@
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/inval.h"
+#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -81,7 +84,9 @@
 #include "pg/submit/ask.h"
 #include "pg/util/compat.h"
 #include "pg/util/run_as.h"
+#include "pg/writeset/custom_settings.h"
 #include "pg/writeset/ddl_inside.h"
+#include "pg/writeset/statement.h"
 #include "pg/writeset/ready.h"
 
 /* By the first step that this session has run last. */
@@ -417,22 +422,77 @@ hint_left(void *arg)
 		errhint("Index \"%s\" exists but is invalid. Use REINDEX INDEX to rebuild it or DROP INDEX to remove it.", ((IndexName *) arg)->index);
 }
 
+static Oid
+require_index(const IndexName *name)
+{
+	Oid			index = get_relname_relid(name->index, get_namespace_oid(name->schema, true));
+
+	if (!OidIsValid(index) || get_rel_relkind(index) != RELKIND_INDEX)
+		raise_removed(name->index);
+	return index;
+}
+
+/* Does the index use a function, operator, type or operator class that is not built in? */
+static bool
+may_run_user_code(Oid index)
+{
+	Relation	catalog = table_open(DependRelationId, AccessShareLock);
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	HeapTuple	row;
+	bool		found = false;
+
+	ScanKeyInit(&keys[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(RelationRelationId));
+	ScanKeyInit(&keys[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(index));
+	scan = systable_beginscan(catalog, DependDependerIndexId, true, NULL, lengthof(keys), keys);
+	while (!found && (row = systable_getnext(scan)) != NULL)
+	{
+		Oid			class = ((Form_pg_depend) GETSTRUCT(row))->refclassid;
+
+		found = class != RelationRelationId && class != CollationRelationId;
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return found;
+}
+
+/* All nodes build at once, unless only this node's build can show which custom settings they need. */
+static void
+build_and_wait(const IndexName *name)
+{
+	bool		builds_first;
+
+	mgrepl_ddl_next_transaction();
+	builds_first = mgrepl_statement_withholds_settings() && may_run_user_code(require_index(name));
+	if (!builds_first)
+		mgrepl_errand_ask(MG_QUESTION_BUILD, name->schema, name->index);
+	if (!mgrepl_index_build(require_index(name)))
+		raise_removed(name->index);
+	if (builds_first)
+		mgrepl_errand_ask(MG_QUESTION_BUILD, name->schema, name->index);
+	mgrepl_ddl_next_transaction();
+	mgrepl_errand_wait();
+}
+
 static void
 build_everywhere(IndexName name)
 {
 	ErrorContextCallback hint = {.previous = error_context_stack, .callback = hint_left, .arg = &name};
-	Oid			index;
 
-	error_context_stack = &hint;
-	mgrepl_ddl_next_transaction();
-	mgrepl_errand_ask(MG_QUESTION_BUILD, name.schema, name.index);
-	index = get_relname_relid(name.index, get_namespace_oid(name.schema, true));
-	if (!OidIsValid(index) || get_rel_relkind(index) != RELKIND_INDEX || !mgrepl_index_build(index))
-		raise_removed(name.index);
-	mgrepl_ddl_next_transaction();
-	mgrepl_errand_wait();
-	mgrepl_ddl_next_step(psprintf("REINDEX INDEX %s", quote_qualified_identifier(name.schema, name.index)));
-	error_context_stack = hint.previous;
+	/* A node can build its index in the last step, which therefore carries the same settings. */
+	mgrepl_custom_settings_begin();
+	mgrepl_custom_settings_watch();
+	PG_TRY();
+	{
+		error_context_stack = &hint;
+		build_and_wait(&name);
+		mgrepl_ddl_next_step(psprintf("REINDEX INDEX %s", quote_qualified_identifier(name.schema, name.index)));
+	}
+	PG_FINALLY();
+	{
+		mgrepl_custom_settings_end();
+	}
+	PG_END_TRY();
 }
 
 void
