@@ -20,6 +20,9 @@
  * Whatever can fail locally is done before the writeset is handed over
  * (pg/submit/handover.h).
  *
+ * Foreign data wrappers commit in callbacks of their own.  After a write to a foreign table, the
+ * writeset is therefore closed and secured in a callback that precedes theirs (pg/commit/secure.h).
+ *
  * Waits: for the verdict, and for the turn (pg/submit/handover.c).  With durability
  * "local", "all" and "applied" a third one follows (pg/submit/durability.c), when the transaction is
  * committed and its locks are released, so that it holds up nobody else.
@@ -51,6 +54,7 @@
 #include "pg/commit/mark.h"
 #include "pg/commit/prepared.h"
 #include "pg/commit/prepared_locks.h"
+#include "pg/commit/secure.h"
 #include "pg/commit/token.h"
 #include "pg/commit/xact_end.h"
 #include "pg/conflict/bfabort.h"
@@ -125,6 +129,21 @@ static bool interrupts_held = false;
 static int	saved_synchronous_commit;
 static int64 turn_us;
 static bool owes_committed_step = false;
+
+/* What a commit has done before its writeset is submitted */
+typedef struct Commit
+{
+	bool		is_checked;		/* by check_transaction(), which sets the next field */
+	bool		is_prepared;	/* it is PREPARE TRANSACTION */
+	bool		reads_are_confirmed;	/* it had no writeset, and its reads are certified */
+	bool		is_closed;		/* by close_writeset(), which sets the remaining fields */
+	bool		notifies;
+	uint64		len;			/* of the writeset */
+	MgDraftTerms terms;
+} Commit;
+
+/* The work of precede_wrappers() for the present commit; otherwise zero */
+static Commit begun;
 
 static void (*step_callback) (MgCommitStep step) = NULL;
 
@@ -414,22 +433,8 @@ prepare_in_turn(void)
 }
 
 static void
-pre_commit(void)
+check_transaction(Commit *commit)
 {
-	MgSlot	   *slot;
-	uint64		len;
-	uint64		seqno;
-	MgDraftTerms terms;
-	bool		notifies;
-	bool		is_prepared;
-	MgUntil		until = MG_UNTIL_TURN_OR_WAY;
-	List	   *surplus_locks = NIL;
-
-	if (applier_first != 0)
-	{
-		pre_commit_applier();
-		return;
-	}
 	mgrepl_final_error_check();
 	mgrepl_held_locks_check();
 	mgrepl_commit_check_outside();
@@ -443,21 +448,34 @@ pre_commit(void)
 	mgrepl_large_object_settle();
 	mgrepl_analyze_capture();
 	mgrepl_floor_capture();
-	is_prepared = mgrepl_prepared_capture();
-	reach_step(is_prepared ? MG_STEP_PREPARE : MG_STEP_COMMIT);
-	if (!mgrepl_capture_pending() && !mgrepl_token_is_taken())
-	{
-		/* What a program did elsewhere under the cluster's locks, it does not want to have done beside others. */
-		if (mgrepl_reservation_exists() && !mgrepl_node_takes_work())
-			mgrepl_commit_require_ready();
-		if (mgrepl_reservation_exists() && (!mgrepl_my_slot()->defines || mgrepl_serializable_has_read()))
-			mgrepl_reservation_confirm();
-		mgrepl_reservation_require();
-		mgrepl_serializable_confirm();
-		reach_step(MG_STEP_NO_WRITESET);
-		return;
-	}
+	commit->is_prepared = mgrepl_prepared_capture();
+	commit->is_checked = true;
+	reach_step(commit->is_prepared ? MG_STEP_PREPARE : MG_STEP_COMMIT);
+}
 
+static bool
+has_writeset(void)
+{
+	return mgrepl_capture_pending() || mgrepl_token_is_taken();
+}
+
+static void
+commit_without_writeset(const Commit *commit)
+{
+	/* What a program did elsewhere under the cluster's locks, it does not want to have done beside others. */
+	if (mgrepl_reservation_exists() && !mgrepl_node_takes_work())
+		mgrepl_commit_require_ready();
+	if (mgrepl_reservation_exists() && (!mgrepl_my_slot()->defines || mgrepl_serializable_has_read()))
+		mgrepl_reservation_confirm();
+	mgrepl_reservation_require();
+	if (!commit->reads_are_confirmed)
+		mgrepl_serializable_confirm();
+	reach_step(MG_STEP_NO_WRITESET);
+}
+
+static void
+close_writeset(Commit *commit)
+{
 	mgrepl_commit_require_ready();
 	mgrepl_stall_guard_check_transaction();
 	mgrepl_sequence_tell_new();
@@ -471,13 +489,24 @@ pre_commit(void)
 		mgrepl_capture_key(mg_key_make(mgrepl_key_hash_database(), MG_KEY_KEY_SHARE));
 	mgrepl_serializable_capture();
 	mgrepl_token_capture();
-	mgrepl_locks_capture(is_prepared);
-	terms = mgrepl_confirm_capture(mgrepl_plain_writeset());
-	notifies = fail_early();
-
-	slot = mgrepl_my_slot();
-	len = mgrepl_capture_close();
+	mgrepl_locks_capture(commit->is_prepared);
+	commit->terms = mgrepl_confirm_capture(mgrepl_plain_writeset());
+	commit->notifies = fail_early();
+	commit->len = mgrepl_capture_close();
 	mgrepl_space_claim();
+	commit->is_closed = true;
+}
+
+static void
+submit_writeset(const Commit *commit)
+{
+	MgSlot	   *slot = mgrepl_my_slot();
+	uint64		seqno;
+	bool		notifies = commit->notifies;
+	bool		is_prepared = commit->is_prepared;
+	MgUntil		until = MG_UNTIL_TURN_OR_WAY;
+	List	   *surplus_locks = NIL;
+
 	if (is_prepared && !(mgrepl_transaction_can_prepare() && mgrepl_prepared_locks_match(&surplus_locks)))
 		until = MG_UNTIL_VERDICT;
 	if (notifies)
@@ -489,7 +518,7 @@ pre_commit(void)
 
 		/* statement_timeout may have passed in the statement's last moment.  Behind the hand-over that would leave the outcome open. */
 		CHECK_FOR_INTERRUPTS();
-		if ((seqno = send_writeset(slot, len, is_prepared, notifies, until, terms)) != 0)
+		if ((seqno = send_writeset(slot, commit->len, is_prepared, notifies, until, commit->terms)) != 0)
 			break;
 
 		/* It is this session's again, with all its locks, and may have to make way. */
@@ -526,6 +555,61 @@ pre_commit(void)
 		mgrepl_prepared_locks_release(surplus_locks);
 		mgrepl_handover_finish_passed(prepare_in_turn);
 	}
+}
+
+static void
+pre_commit(void)
+{
+	Commit		commit = begun;
+
+	begun = (Commit) {0};
+	if (applier_first != 0)
+	{
+		pre_commit_applier();
+		return;
+	}
+	if (!commit.is_checked)
+		check_transaction(&commit);
+	if (!has_writeset())
+	{
+		commit_without_writeset(&commit);
+		return;
+	}
+	if (!commit.is_closed)
+		close_writeset(&commit);
+	submit_writeset(&commit);
+}
+
+/* A transaction callback.  Raises the errors that the commit can have, while nothing is committed. */
+static void
+precede_wrappers(XactEvent event, void *arg)
+{
+	if (event != XACT_EVENT_PRE_COMMIT || !mgrepl_make_way_wrote_foreign() || applier_first != 0)
+		return;
+	mgrepl_unguarded_pre_commit();
+	mgrepl_statement_start_hold();
+	check_transaction(&begun);
+	if (has_writeset())
+	{
+		close_writeset(&begun);
+		mgrepl_secure_writeset();
+	}
+	else
+	{
+		/* Its cluster-wide locks must outlast the remote commit, so they are confirmed later. */
+		mgrepl_reservation_require();
+		mgrepl_serializable_confirm();
+		begun.reads_are_confirmed = true;
+	}
+	mgrepl_statement_start_resume();
+}
+
+/* PostgreSQL calls the callback first that was registered last. */
+void
+mgrepl_commit_precede_wrappers(void)
+{
+	UnregisterXactCallback(precede_wrappers, NULL);
+	RegisterXactCallback(precede_wrappers, NULL);
 }
 
 /*
@@ -601,6 +685,7 @@ at_commit(void)
 static void
 at_abort(void)
 {
+	begun = (Commit) {0};
 	if (turn_last != 0)
 	{
 		if (applier_first != 0)

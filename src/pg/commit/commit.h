@@ -2,7 +2,7 @@
  * pg/commit/commit.h - a transaction's way through the cluster at COMMIT, and the
  * order in which transactions become visible here.
  *
- * The one transaction callback of the project is in commit.c.
+ * The transaction callbacks of the project are in commit.c.
  */
 #ifndef MGREPL_COMMIT_H
 #define MGREPL_COMMIT_H
@@ -27,6 +27,12 @@ typedef enum MgCommitStep
 extern void mgrepl_commit_on_step(void (*callback) (MgCommitStep step));
 
 extern void mgrepl_commit_install(void);	/* from _PG_init: callbacks */
+
+/*
+ * Call after each write to a foreign table.  The transaction then fails for a conflict before the
+ * callbacks of the wrappers that are connected by now commit on their servers.
+ */
+extern void mgrepl_commit_precede_wrappers(void);
 
 /*
  * In an applier that waits for others: ERROR 40001 (retryable) if a lower seqno

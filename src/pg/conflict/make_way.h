@@ -20,9 +20,9 @@
 extern void mgrepl_make_way_note_local(void);
 
 /*
- * Has the transaction written to foreign tables?  postgres_fdw commits there before the
- * cluster decides here: a transaction that loses has not been undone there.  pg/conflict/bfabort.c
- * adds that to the hint of each 40001.
+ * Has the transaction written to foreign tables?  Not every wrapper can roll back, and an error can
+ * still follow the commit of postgres_fdw (pg/commit/secure.h).  pg/conflict/bfabort.c therefore
+ * adds a warning to the hint of each 40001.
  */
 extern bool mgrepl_make_way_wrote_foreign(void);
 extern void mgrepl_make_way_note_foreign(void);

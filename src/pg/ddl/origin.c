@@ -80,6 +80,7 @@
 #include "pg/util/extension.h"
 #include "pg/util/run_as.h"
 #include "pg/util/waits.h"
+#include "pg/util/xact_state.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/key_hash.h"
@@ -641,7 +642,17 @@ try_to_run(const DdlCall *call, const DdlPlan *plan, const char *sql, bool brief
 {
 	if (!try_to(briefly ? run_restartable : run_and_capture, &(Run) {call, plan, sql},
 				briefly ? call->lock_wait_ms : 0))
+	{
+		if (mgrepl_xact()->uses_dblink)
+			ereport(ERROR,
+					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+					 errmsg("could not serialize access: a statement that uses dblink found "
+							"a table locked"),
+					 errdetail("A restart would repeat its effects on the other server."),
+					 errhint("Use LOCK TABLE on its tables first."),
+					 mgrepl_errfinal()));
 		return false;
+	}
 	if (IsA(call->pstmt->utilityStmt, DropStmt))
 		mgrepl_table_counts_dropped();
 	return true;
@@ -851,7 +862,7 @@ reserve_and_run(const DdlCall *given, const DdlCall *call, DdlPlan *plan, const 
 	 */
 	if (!first && IsA(parsetree, TruncateStmt))
 		return try_to_run(&named, &again, sql, false) ? TRY_DONE : TRY_LOCKED;
-	if (!first || waits_for_no_table(parsetree) || again.locks_late)
+	if (!first || waits_for_no_table(parsetree) || again.locks_late || mgrepl_xact()->uses_dblink)
 		return run_without_timeout(call, &again, sql);
 	return try_to_run(&named, &again, sql, true) ? TRY_DONE : give_back(plan, call);
 }

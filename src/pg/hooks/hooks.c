@@ -53,6 +53,7 @@
 #include "pg/hooks/libraries.h"
 #include "pg/hooks/missing_objects.h"
 #include "pg/hooks/not_preloaded.h"
+#include "pg/hooks/outside_writes.h"
 #include "pg/hooks/reads.h"
 #include "pg/hooks/restored_dump.h"
 #include "pg/hooks/shmem_init.h"
@@ -385,6 +386,7 @@ finish_query(QueryDesc *query)
 	mgrepl_takeover_leave();
 	mgrepl_unlogged_after_finish(query);
 	mgrepl_hide_after_finish(query);
+	mgrepl_outside_after_query(query->estate);
 	mgrepl_retry_after_finish();
 }
 
@@ -438,6 +440,7 @@ run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	if (IsA(pstmt->utilityStmt, VariableShowStmt))
 		mgrepl_custom_settings_note_read(((VariableShowStmt *) pstmt->utilityStmt)->name);
 	mgrepl_ddl_process_utility(pstmt, text, read_only_tree, context, params, env, dest, qc);
+	mgrepl_outside_after_utility(pstmt->utilityStmt);
 	mgrepl_unlogged_after_utility(pstmt->utilityStmt);
 	mgrepl_operator_end_loans(loans);
 	if (IsA(pstmt->utilityStmt, CreateExtensionStmt) || IsA(pstmt->utilityStmt, AlterExtensionStmt))
@@ -542,7 +545,10 @@ on_object_access(ObjectAccessType access, Oid class, Oid object, int subid, void
 {
 	mgrepl_table_locks_start_session(); /* in a background worker, at its first name lookup */
 	if (access == OAT_FUNCTION_EXECUTE)
+	{
 		mgrepl_sync_wait_before_function(object);
+		mgrepl_outside_note_function(object);
+	}
 	mgrepl_transfer_role_check_access(access, object);
 	mgrepl_dump_check_access(access, object);
 	if (access == OAT_NAMESPACE_SEARCH)

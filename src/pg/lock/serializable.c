@@ -504,6 +504,24 @@ mgrepl_serializable_capture(void)
 	}
 }
 
+void
+mgrepl_serializable_certify_writeset(void)
+{
+	uint64		upto;
+
+	if (!has_begun() || seen == UINT64_MAX)
+		return;
+	upto = certify_keys(mgrepl_open.keys, mgrepl_open.at.n_keys);
+	if (upto == 0 && mgrepl_open.at.n_keys > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not serialize access due to a concurrent transaction on another node"),
+				 errhint("Retry the transaction."),
+				 mgrepl_errfinal()));
+	seen = Max(seen, upto);
+	mgrepl_reservation_wait_committed(seen);
+}
+
 uint64
 mgrepl_serializable_seen(uint64 committed, bool *strict)
 {

@@ -50,6 +50,9 @@ extern void mgrepl_serializable_truncated(void);
 /* At COMMIT, before the writeset is closed: what the transaction has read and written, as keys. */
 extern void mgrepl_serializable_capture(void);
 
+/* After the closed writeset's keys were reserved: ERROR 40001 if one has changed since the snapshot. */
+extern void mgrepl_serializable_certify_writeset(void);
+
 /* Has this transaction read anything that counts? */
 extern bool mgrepl_serializable_has_read(void);
 

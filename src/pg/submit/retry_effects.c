@@ -166,6 +166,6 @@ bool
 mgrepl_retry_effects_remain(void)
 {
 	/* A function that was canceled while it read a slot leaves that to the top level. */
-	return mgrepl_xact()->outlives_rollback ||
+	return mgrepl_xact()->outlives_rollback || mgrepl_xact()->uses_dblink ||
 		mgrepl_make_way_wrote_foreign() || has_moved_cursor() || MyReplicationSlot != NULL;
 }

@@ -2,8 +2,8 @@
  * pg/submit/retry_effects.h - tracks the effects of a transaction that a rollback does not undo.
  *
  * A statement with such an effect must not be retried (pg/submit/retry.h).  These are writes to
- * foreign tables, files and programs, session-level advisory locks, changes of replication slots,
- * DISCARD, DEALLOCATE of an older statement, and the use of a cursor WITH HOLD.
+ * foreign tables, files and programs, calls of dblink, session-level advisory locks, changes of
+ * replication slots, DISCARD, DEALLOCATE of an older statement, and the use of a cursor WITH HOLD.
  */
 #ifndef MGREPL_RETRY_EFFECTS_H
 #define MGREPL_RETRY_EFFECTS_H

@@ -79,10 +79,16 @@ list_locked(LOCKMASK modes)
 	return oids;
 }
 
+List *
+mgrepl_retry_reserve_locked_relations(void)
+{
+	return list_locked(LOCKBIT_ON(RowExclusiveLock) | LOCKBIT_ON(RowShareLock));
+}
+
 bool
 mgrepl_retry_reserve_locks_rows(void)
 {
-	return list_locked(LOCKBIT_ON(RowExclusiveLock) | LOCKBIT_ON(RowShareLock)) != NIL;
+	return mgrepl_retry_reserve_locked_relations() != NIL;
 }
 
 /* An attempt may have been aborted before it reached all tables, so they accumulate. */

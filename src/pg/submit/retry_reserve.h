@@ -14,6 +14,8 @@
 
 #include "postgres.h"
 
+#include "nodes/pg_list.h"
+
 /*
  * Call before a lost attempt is rolled back.  "losses" counts the lost attempts of the statement,
  * including this one.  Unless "may_reserve" is true, the next attempt reserves nothing.
@@ -34,6 +36,9 @@ extern bool mgrepl_retry_reserve_is_held(void);
 
 /* Returns true if the transaction has locked a table in order to write or lock its rows. */
 extern bool mgrepl_retry_reserve_locks_rows(void);
+
+/* Returns the OIDs of those tables, and of the other relations with such a lock. */
+extern List *mgrepl_retry_reserve_locked_relations(void);
 
 /* In the resolver, at least twice a second: aborts attempts that wait with their reservation. */
 extern void mgrepl_retry_reserve_abort_blocked(void);

@@ -41,6 +41,9 @@ typedef struct MgXactState
 	/* ddl/reconcile/kept_rows.c */
 	struct MgKeptRows *kept_rows;	/* received for the next statement */
 
+	/* hooks/outside_writes.c */
+	bool		uses_dblink;	/* it has started an expression that calls dblink */
+
 	/* lock/strong_locks.c */
 	struct MgStrongLocks *strong_locks;
 

@@ -102,7 +102,12 @@ mgrepl_capture_prepare(void)
 		begin_writeset();
 	else if (unlikely(inside_event()))
 		refuse_inside_event();
-	MG_ASSERT(!mgrepl_open.closed);
+	if (unlikely(mgrepl_open.closed))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot write to a replicated database at this stage of a commit"),
+				 errdetail("The callback of another extension ran after the writeset was closed."),
+				 mgrepl_errfinal()));
 
 	level = GetCurrentTransactionNestLevel();
 	if (level > 1 &&

@@ -124,12 +124,22 @@ if ($c->major >= 17)
 	$c->node(1)->safe_psql('far', 'CREATE TABLE far (id int)');
 	$c->sql(1, qq{CREATE EXTENSION postgres_fdw; CREATE SERVER far FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '$host', port '$port', dbname 'far');
 		CREATE USER MAPPING FOR CURRENT_USER SERVER far; CREATE FOREIGN TABLE far (id int) SERVER far});
+
+	# A transaction that has written to a foreign table waits for the appliers before it commits.
+	my $pid = $s->pid;
+	my $lose = sub {
+		$s->start($_[0]);
+		MgCluster::wait_for('the commit to wait or end', sub {
+			$s->finished || $c->sql(1, "SELECT wait_event_type FROM pg_stat_activity WHERE pid = $pid AND query ~ 'COMMIT'") eq 'Extension' });
+		$c->resume(1);
+		return $s->finish;
+	};
 	for my $foreign ('', 'INSERT INTO far VALUES (1)')
 	{
 		my $xid = $s->run("BEGIN; $foreign; UPDATE t SET v = 3 WHERE id = 1; SELECT pg_current_xact_id()")->{out};
 		$c->pause_appliers(1);
 		$c->sql(2, 'UPDATE t SET v = 4 WHERE id = 1');
-		my $r = $s->run('COMMIT');
+		my $r = $foreign ? $lose->('COMMIT') : $s->run('COMMIT');
 		$c->resume(1);
 		is($r->{sqlstate}, '40001', "lost ($foreign): 40001");
 		is($r->{hint} =~ /foreign tables/ ? 1 : 0, $foreign ? 1 : 0, 'and the hint says that a foreign server does not undo it');
@@ -146,8 +156,7 @@ if ($c->major >= 17)
 	}
 	$c->pause_appliers(1);
 	$c->sql(2, 'UPDATE t SET v = 5 WHERE id = 1');
-	my $inside = $s->run(q{DO 'BEGIN INSERT INTO far VALUES (4); UPDATE t SET v = 3 WHERE id = 1; COMMIT; END'});
-	$c->resume(1);
+	my $inside = $lose->(q{DO 'BEGIN INSERT INTO far VALUES (4); UPDATE t SET v = 3 WHERE id = 1; COMMIT; END'});
 	like($inside->{err}, qr/40001.*foreign tables/s, 'also if the COMMIT of a procedure loses');
 	$c->settle;
 	$c->sql(1, 'CREATE TABLE naming (r regclass); CREATE SCHEMA named');
