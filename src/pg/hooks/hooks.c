@@ -57,6 +57,7 @@
 #include "pg/hooks/reads.h"
 #include "pg/hooks/restored_dump.h"
 #include "pg/hooks/shmem_init.h"
+#include "pg/hooks/stored_xids.h"
 #include "pg/hooks/transfer_role.h"
 #include "pg/hooks/unreplicated_writes.h"
 #include "pg/hooks/utility.h"
@@ -205,6 +206,7 @@ on_planner(MG_PLANNER_PARAMETERS)
 	query = mgrepl_sequence_before_plan(query);
 	mgrepl_index_switch_before_plan(query);
 	mgrepl_hide_before_plan(query);
+	mgrepl_stored_xids_before_plan(query);
 
 	/* Wait before planning: a plan depends on the current partitions and function bodies. */
 	if (mgrepl_sync_wait || mgrepl_is_transparent())
@@ -548,6 +550,7 @@ on_object_access(ObjectAccessType access, Oid class, Oid object, int subid, void
 	{
 		mgrepl_sync_wait_before_function(object);
 		mgrepl_outside_note_function(object);
+		mgrepl_stored_xids_note_function(object);
 	}
 	mgrepl_transfer_role_check_access(access, object);
 	mgrepl_dump_check_access(access, object);

@@ -104,6 +104,7 @@ LocalTransactionId mgrepl_replicate_changed_in = InvalidLocalTransactionId;
 bool		mgrepl_slot_home = true;
 bool		mgrepl_prepared_transactions = true;
 bool		mgrepl_dirty_reads = false;
+static bool single_node_xids = false;	/* pg/hooks/stored_xids.c reads it by its name */
 bool		mgrepl_sync_wait = false;
 bool		mgrepl_donor_rejects_queries = false;
 char	   *mgrepl_notify_command = NULL;
@@ -777,6 +778,11 @@ define_cluster(void)
 							 "Allows reading tables while this node is not in the primary component.",
 							 "Such reads can return stale data.",
 							 &mgrepl_dirty_reads, false,
+							 PGC_USERSET, 0, NULL, NULL, NULL);
+	DefineCustomBoolVariable("mgrepl.single_node_xids",
+							 "Allows comparing stored transaction IDs with snapshots.",
+							 "All sessions that store or compare these IDs must use the same node.",
+							 &single_node_xids, false,
 							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomBoolVariable("mgrepl.sync_wait",
 							 "Waits before reading until this node has applied everything that the cluster has committed.",

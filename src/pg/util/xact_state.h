@@ -44,6 +44,9 @@ typedef struct MgXactState
 	/* hooks/outside_writes.c */
 	bool		uses_dblink;	/* it has started an expression that calls dblink */
 
+	/* hooks/stored_xids.c */
+	bool		took_snapshot_apart;	/* it has called a function such as pg_snapshot_xmin() */
+
 	/* lock/strong_locks.c */
 	struct MgStrongLocks *strong_locks;
 
