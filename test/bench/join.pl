@@ -18,7 +18,7 @@ my $megabytes = $ENV{BENCH_MB} || 10_240;
 my $rate = $ENV{BENCH_RATE} || 500;
 my $aim = 1.3;
 my $copy = "$PostgreSQL::Test::Utils::tmp_check/copy";
-my $c = MgCluster->lone_server(without_library => 1, keys => 0,
+my $c = MgCluster->lone_server(without_library => 1, transfer_role => 1, keys => 0,
 	conf => measured_conf() . "wal_level = minimal\nmax_wal_senders = 0\nlog_statement = none\n");
 my $donor = $c->node(1);
 my ($port, @listen) = map { PostgreSQL::Test::Cluster::get_free_port() } 1 .. 3;

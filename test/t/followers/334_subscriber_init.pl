@@ -14,7 +14,7 @@ my $conf = "wal_level = logical\nwal_retrieve_retry_interval = 300ms\nmax_replic
 my $table = 'CREATE ROLE app LOGIN; CREATE TABLE t (id serial); ALTER TABLE t OWNER TO app;';
 my $source = MgCluster->new(nodes => 1, conf => $conf,
 	setup => "$table CREATE PUBLICATION p FOR TABLE t; INSERT INTO t DEFAULT VALUES");
-my $c = MgCluster->lone_server(without_library => 1, conf => $conf);
+my $c = MgCluster->lone_server(without_library => 1, transfer_role => 1, conf => $conf);
 my $node = $c->node(1);
 
 sub subscribe
