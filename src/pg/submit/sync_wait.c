@@ -14,6 +14,7 @@
 
 #include "access/xact.h"
 #include "access/xlog.h"
+#include "catalog/pg_proc.h"
 #include "miscadmin.h"
 #include "storage/predicate.h"
 #include "storage/proc.h"
