@@ -86,6 +86,11 @@ refuses('backup', 'a base backup', 'base backup', @never_started);
 append_to_file("$dir/a/standby.signal", '');
 refuses('a', 'a standby', 'standby', @never_started);
 unlink "$dir/a/standby.signal";
+mkdir "$dir/foreign", 0 or BAIL_OUT("foreign: $!");
+like(run(qw(setpriv --ambient-caps=-all --inh-caps=-all mgreplctl init --listen-address=127.0.0.1),
+		"--pgdata=$dir/foreign"), qr/^2: .*could not access.*with sudo/s,
+	"init advises sudo for another user's directory");
+rmdir "$dir/foreign";
 
 # ---- pg_hba.conf ----
 my $hba = "$dir/a/pg_hba.conf";
