@@ -34,14 +34,6 @@ cli_identity_request(const cli_server *server)
 }
 
 static bool
-has_file(const cli_server *server, const char *name)
-{
-	char		path[CLI_PATH_MAX];
-
-	return access(cli_server_path(server, name, path), F_OK) == 0;
-}
-
-static bool
 refuse(const char *error, const char *hint)
 {
 	cli_error("%s", error);
@@ -114,13 +106,15 @@ check_server(const cli_server *server)
 	}
 	if (cli_server_is_running(server))
 		return refuse("the server is running", "Stop it first, one node at a time.");
-	if (has_file(server, "standby.signal") || has_file(server, "recovery.signal"))
+	if (cli_server_has_file(server, "standby.signal") ||
+		cli_server_has_file(server, "recovery.signal"))
 		return refuse("the server is a standby or is set up for archive recovery",
 					  "Promote it or let the recovery end, and then stop it.");
-	if (has_file(server, "pgsql_tmp.mgrepl_journal"))
+	if (cli_server_has_file(server, "pgsql_tmp.mgrepl_journal"))
 		return refuse("a state transfer was interrupted",
 					  "Start the server, wait until it is SYNCED, and stop it.");
-	return has_file(server, "backup_label") || (check_shutdown(server) && check_archived(server));
+	return cli_server_has_file(server, "backup_label") ||
+		(check_shutdown(server) && check_archived(server));
 }
 
 static cli_server server;

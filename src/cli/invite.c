@@ -7,7 +7,6 @@
 
 #include <errno.h>
 #include <limits.h>
-#include <netdb.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -147,20 +146,8 @@ cli_token_connect(const cli_target *target, const mg_token *token, cli_arrival *
 	return conn;
 }
 
-static void
-find_own_host(PGconn *conn, cli_arrival *arrival)
-{
-	struct sockaddr_storage address = {0};
-	socklen_t	len = sizeof(address);
-	char		host[64];
-
-	if (getsockname(PQsocket(conn), (struct sockaddr *) &address, &len) == 0 && address.ss_family != AF_UNIX &&
-		getnameinfo((struct sockaddr *) &address, len, host, sizeof(host), NULL, 0, NI_NUMERICHOST) == 0)
-		snprintf(arrival->host, sizeof(arrival->host), address.ss_family == AF_INET6 ? "[%s]" : "%s", host);
-}
-
 int
-cli_be_admitted(const cli_target *target, mg_token *token, const char *key_file, mg_admission *out, cli_arrival *arrival)
+cli_be_admitted(const cli_target *target, mg_token *token, const char *key_file, mg_admission *out)
 {
 	mg_trouble	trouble;
 	uint8_t		secret[MG_KEY_BYTES];
@@ -170,12 +157,10 @@ cli_be_admitted(const cli_target *target, mg_token *token, const char *key_file,
 
 	code = cli_secret_of(key_file, secret, key);
 	explicit_bzero(secret, sizeof(secret));
-	if (code == CLI_DONE && (conn = cli_token_connect(target, token, arrival)) == NULL)
+	if (code == CLI_DONE && (conn = cli_token_connect(target, token, NULL)) == NULL)
 		code = CLI_NO_SERVER;
 	else if (code == CLI_DONE)
 	{
-		if (arrival != NULL)
-			find_own_host(conn, arrival);
 		if (!mg_invitation_accept(conn, token, key, out, &trouble))
 		{
 			cli_error("%s", trouble.error);

@@ -17,7 +17,6 @@ typedef struct cli_arrival
 {
 	mg_login	login;			/* of the token */
 	bool		used_login;
-	char		host[MG_ADDRESS_BYTES_MAX - 8];	/* this machine's end of the connection, or "" */
 } cli_arrival;
 
 /*
@@ -33,8 +32,7 @@ extern PGconn *cli_token_connect(const cli_target *target, const mg_token *token
  * connection is that of cli_token_connect().  An exit code; if it is not CLI_DONE it has
  * said why, and the invitation is as good as before.
  */
-extern int	cli_be_admitted(const cli_target *target, mg_token *token, const char *key_file, mg_admission *out,
-							cli_arrival *arrival);
+extern int	cli_be_admitted(const cli_target *target, mg_token *token, const char *key_file, mg_admission *out);
 
 /* Checks the value of --network, such as "10.0.0.0/24, samenet".  False: it has said why. */
 extern bool cli_check_networks(const char *networks);

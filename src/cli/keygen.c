@@ -39,7 +39,7 @@ print_peers(const cli_target *target, const char *token_file, const char *path)
 {
 	static mg_admission admission;
 	mg_token	token;
-	int			code = cli_token_read(token_file, &token) ? cli_be_admitted(target, &token, path, &admission, NULL) : CLI_USAGE;
+	int			code = cli_token_read(token_file, &token) ? cli_be_admitted(target, &token, path, &admission) : CLI_USAGE;
 
 	if (code != CLI_DONE)
 		return code;

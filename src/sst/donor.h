@@ -1,6 +1,6 @@
 /*
- * sst/donor.h - a member that gives its data, whoever takes it: a server that joins
- * (pg/sst/sst.h) or mgreplctl join.  What it tells of the data, whether there is room for it, and
+ * sst/donor.h - a member that gives its data to a server that joins
+ * (pg/sst/sst.h).  What it tells of the data, whether there is room for it, and
  * whether the donor is still one.  sst/fit.h decides whether the data fits here.
  *
  * A member is a donor as long as the session lives in which it was asked to be.  That the

@@ -17,14 +17,6 @@
 
 /* ---- a stopped server ---- */
 
-static bool
-has_file(const cli_server *server, const char *name)
-{
-	char		path[CLI_PATH_MAX];
-
-	return access(cli_server_path(server, name, path), F_OK) == 0;
-}
-
 /* Does the file contain the name of a node's replication origin?  See init_check_server(). */
 static bool
 names_origin(const char *path)
@@ -74,12 +66,13 @@ init_check_stopped_server(const cli_server *server)
 		cli_hint("To add a node, run mgreplctl invite NAME on a member. If mgrepl was removed from "
 				 "this server, start it and repeat this command.");
 	}
-	else if (has_file(server, "standby.signal"))
+	else if (cli_server_has_file(server, "standby.signal"))
 	{
 		cli_error("the server is a standby");
 		cli_hint("Run init on the primary.");
 	}
-	else if (has_file(server, "backup_label") || has_file(server, "recovery.signal"))
+	else if (cli_server_has_file(server, "backup_label") ||
+		cli_server_has_file(server, "recovery.signal"))
 	{
 		cli_error("\"%s\" is a base backup that has not been recovered", server->pgdata);
 		cli_hint("Make sure that it does not write to the original's WAL archive. Then start it "

@@ -26,14 +26,6 @@
 #define DEFAULT_LOG_DIRECTORY	"pgsql_tmp.mgrepl"
 #define DEFAULT_LISTEN_ADDRESS	"127.0.0.1:" MG_DEFAULT_PORT
 
-static bool
-has_file(const cli_server *server, const char *name)
-{
-	char		path[CLI_PATH_MAX];
-
-	return access(cli_server_path(server, name, path), F_OK) == 0;
-}
-
 /* ---- what the directory holds ---- */
 
 /* The recovery that the other tool has set up is the default. */
@@ -44,7 +36,7 @@ examine_restored_files(cli_restore *p, cli_local_node *local, const char *main_f
 	const conf *auto_conf = &p->saved.auto_conf;
 	bool		has_own_target = p->mark != NULL || p->time != NULL || p->accepts_earlier_end;
 
-	if (!has_file(server, "backup_label") || cli_server_is_running(server))
+	if (!cli_server_has_file(server, "backup_label") || cli_server_is_running(server))
 	{
 		cli_error("\"%s\" does not hold a backup that awaits its recovery", server->pgdata);
 		cli_hint("Specify --backup=DIR. Or stop the server, restore its files with pgBackRest, "
@@ -85,7 +77,7 @@ examine_old_data(cli_restore *p, cli_local_node *local, const char *main_file)
 	if (!cli_files_check_backup(p) || !cli_saved_read(server->pgdata, main_file, &local->own))
 		return false;
 	(void) cli_gaps_find_last(cli_server_path(server, "pg_wal", path), &local->old_wal);
-	local->scope = has_file(server, CONF_AUTO_FILE) &&
+	local->scope = cli_server_has_file(server, CONF_AUTO_FILE) &&
 		cli_saved_get(&local->own, "mgrepl.listen_address", NULL) != NULL ?
 		CLI_REPLACE_DATA : CLI_REPLACE_ALL;
 	return (local->scope == CLI_REPLACE_DATA || cli_old_data_is_absent(server) ||
@@ -396,7 +388,8 @@ provide_key(const cli_restore *p, const cli_local_node *local)
 	int			code;
 
 	if (final_setting(p, local, "mgrepl.key_file", "")[0] != '\0' ||
-		(!has_file(server, "pg_stat/mgrepl.peers") && !has_file(server, MG_TRANSFER_PASSFILE)))
+		(!cli_server_has_file(server, "pg_stat/mgrepl.peers") &&
+		!cli_server_has_file(server, MG_TRANSFER_PASSFILE)))
 		return true;
 	code = cli_secret_of(cli_server_path(server, MG_OWN_KEY_FILE, path), secret, key);
 	explicit_bzero(secret, sizeof(secret));

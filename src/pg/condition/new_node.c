@@ -4,6 +4,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "libpq/libpq-be.h"
 #include "miscadmin.h"
 #include "postmaster/bgworker.h"
@@ -98,15 +99,27 @@ mgrepl_new_node_start_session(const char *user)
 				 errhint(OTHER_NODE)));
 }
 
+/* A node installs the cluster's access rules only while it catches up. */
+static bool
+may_lack_rules(void)
+{
+	return mgrepl_shared != NULL && clustered_state() != MG_CLUSTERED_NO && !RecoveryInProgress() &&
+		!mgrepl_node_takes_work();
+}
+
 /* The application's role, its password and its entry in pg_hba.conf come with the data. */
 void
 mgrepl_new_node_on_message(ErrorData *edata)
 {
-	if (edata->elevel == FATAL && ClientAuthInProgress &&
-		ERRCODE_TO_CATEGORY(edata->sqlerrcode) == ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION &&
-		mgrepl_new_node_waits())
+	if (edata->elevel != FATAL || !ClientAuthInProgress ||
+		ERRCODE_TO_CATEGORY(edata->sqlerrcode) != ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION)
+		return;
+	if (mgrepl_new_node_waits())
 		mgrepl_error_replace(edata, ERRCODE_CANNOT_CONNECT_NOW, WAITING,
 							 psprintf("The login failed with: %s.", edata->message), OTHER_NODE);
+	else if (edata->sqlerrcode == ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION && may_lack_rules())
+		mgrepl_error_replace(edata, ERRCODE_CANNOT_CONNECT_NOW, edata->message, edata->detail,
+							 NULL);
 }
 
 /* Autovacuum and the removal of temporary tables change nothing that a user could miss. */

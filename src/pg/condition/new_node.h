@@ -11,6 +11,7 @@
  * - In every database, a transaction that has written cannot commit unless mgrepl.replicate is off.
  *
  * Once the server has the cluster's data, the conditions of a member apply until it is SYNCED.
+ * Until then, a login that pg_hba.conf refuses still has SQLSTATE 57P03.
  */
 #ifndef MGREPL_CONDITION_NEW_NODE_H
 #define MGREPL_CONDITION_NEW_NODE_H

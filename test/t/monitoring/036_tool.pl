@@ -217,6 +217,7 @@ $c->sql(1, "INSERT INTO big VALUES (-1, 'after the backup')");
 my ($port5, $repl5) = map { PostgreSQL::Test::Cluster::get_free_port() } 1, 2;
 append_to_file("$tmp/backup/postgresql.auto.conf",
 	"port = $port5\nmgrepl.node_name = 'restored'\nmgrepl.listen_address = '127.0.0.1:$repl5'\nmgrepl.cluster_address = 'gcomm://$members'\n");
+unlink "$tmp/backup/server.log";	# that of made3, which has had a state transfer
 adopt("$tmp/backup", $port5);
 system_or_bail('pg_ctl', '-D', "$tmp/backup", '-l', "$tmp/backup/server.log", '-w', '-s', 'start');
 ok(wait_at($port5, $state_sql, 'SYNCED'), 'a backup that is started joins by itself');

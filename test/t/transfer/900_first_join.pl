@@ -57,10 +57,7 @@ sub reasons_to_keep
 }
 
 # ---- what is worth keeping ----
-as_superuser('postgres', 'DROP EXTENSION IF EXISTS mgrepl; DROP SCHEMA IF EXISTS mgrepl CASCADE');
-as_superuser('postgres', 'VACUUM FULL pg_class');
-my $always = reasons_to_keep();
-unlike($always, qr/main|template/, 'databases without objects are no reason to keep the data');
+unlike(reasons_to_keep(), qr/main|template/, 'databases without objects are no reason to keep the data');
 
 for my $case (
 	[ main => 'CREATE TABLE t AS SELECT 1', 'DROP TABLE t' ],
@@ -117,5 +114,16 @@ $c->join_by_snapshot($new);
 is(psql_as('app', 'main', 'SHOW mgrepl.node_name', $new), "n$new", 'the node admits applications');
 my @kept = glob $c->node($new)->data_dir . '/pgsql_tmp.mgrepl_kept*';
 is(scalar(grep { -s "$_/$file" } @kept), 1, '... and has kept the table of its main database');
+
+# ---- a node that is not SYNCED may still lack the cluster's access rules ----
+$main->sql($new, 'SELECT mgrepl.leave()');
+my $hba = $c->node($new)->data_dir . '/pg_hba.conf';
+my $rules = slurp_file($hba);
+truncate $hba, 0;
+append_to_file($hba, "local all app reject\nhost all app all reject\n$rules");
+$c->node($new)->reload;
+MgCluster::wait_for('the new rules', sub { psql_as('app', 'main', 'SELECT', $new) =~ /rejects/ });
+is(psql_as('app', 'main', 'SHOW mgrepl.node_name', $new, 1), 'n1', 'a client that it rejects tries the next host');
+$c->join_node($new);
 
 done_testing();
