@@ -83,7 +83,7 @@ sub is_member
 }
 
 MgSteps::check(prepare => \&prepare, after_failure => \&is_undone, after_success => \&is_member,
-	always => [ qr/^fail at file postgresql.auto.conf/, qr/^interrupt at .*mgrepl.join\(/ ],
+	always => [ qr/^fail at file postgresql.auto.conf/, qr/^interrupt at statement SELECT peer/ ],
 	sample => 1);
 
 # The root of a new file system is empty, and open to all users.

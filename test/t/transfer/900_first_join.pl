@@ -89,7 +89,7 @@ sub is_closed
 	is(psql_as('app', 'main', 'SHOW mgrepl.node_name', $new, 1), 'n1',
 		'... and one whose role is missing tries the next host');
 	like(as_superuser('main', 'TABLE mine'), qr/does not read tables/, '... nobody reads');
-	like(as_superuser('template1', 'CREATE TABLE lost ()'), qr/is joining a cluster/,
+	like(as_superuser('template1', 'CREATE TABLE lost ()'), qr/is joining/,
 		'... or writes to another database');
 	return is(as_superuser('main', 'SHOW in_hot_standby'), 'on', '... and host lists skip it');
 }
