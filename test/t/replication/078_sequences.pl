@@ -203,7 +203,7 @@ DROP ROLE seq_user;
 		IPC::Run::run(\@cmd, '<', '/dev/null', '>&', \$out{$db}, IPC::Run::timeout(MgCluster::limit_s()));
 		$out{$db} =~ s/^LOCATION:.*\n//mg;		# where in the source
 	}
-	$out{postgres} =~ s/^.*ignoring UNLOGGED\nDETAIL:.*\n//m;
+	$out{postgres} =~ s/^.*ignoring UNLOGGED\nDETAIL:.*\n//mg;
 	is(0 + $out{postgres} =~ s/^.*unlogged table "u" are not replicated\nDETAIL:.*\nHINT:.*\n//m, $c->is_transparent ? 0 : 1,
 		'only optimistic mode warns about the unlogged table');
 	ok($out{plain} =~ s/^.*database "plain" are not replicated\nDETAIL:.*\nHINT:.*\n//m, 'the cluster warns about the other database');

@@ -99,13 +99,18 @@ $_->start(q{INSERT INTO t VALUES ('new')}) for @racers;
 is(scalar(grep { $_->finish->{ok} } @racers), 1, 'of two first writers, one wins');
 $_->quit for @racers;
 
-# ---- the stopped node returns ----
+# ---- the stopped node returns, while a client writes to an unlogged table ----
+my $script = PostgreSQL::Test::Utils::tempdir() . '/insert.sql';
+append_to_file($script, 'INSERT INTO of_two DEFAULT VALUES');
+my $load = $c->pgbench_start(2, qw(-T 600 -R 50 -M prepared -f), $script);
 $c->start_node(3);
 MgRelease::wait_for_all($c);
 $crm->refuses(3, 'TABLE t', '55000', qr/only node "n2"/, 'the choice reaches an absent member');
 $c->wait_sql($_, $unlogged, 'of_both') for $c->all;
+MgCluster::pgbench_stop($load);
+is($load->{rc} + $load->{failed}, 0, 'the conversion causes no error on the node that has rows');
 is($c->sql($_, q{SELECT (SELECT count(*) FROM of_two), (TABLE of_three), (TABLE late),
-	(TABLE parts), (SELECT hen.egg + egg.hen FROM hen, egg)}), '4|3|1|7|3',
+	(TABLE parts), (SELECT hen.egg + egg.hen FROM hen, egg)}), (4 + $load->{done}) . '|3|1|7|3',
 	"node $_ has the rows of all converted tables") for $c->all;
 cmp_ok($c->sql(3, q{SELECT nextval('numbers')}), '>', 50, 'a sequence continues from the furthest');
 is($c->try(3, 'UPDATE hen SET egg = 9')->{sqlstate}, '23503', 'a cyclic foreign key remains');
