@@ -12,9 +12,9 @@
 extern bool mgrepl_ddl_fires_event_triggers(Node *parsetree);
 
 /*
- * Runs statements that mgrepl adds to the user's own, as "role" unless that is InvalidOid.  They are
- * replicated like any other, but event triggers neither fire for them nor list them.  They must not
- * call users' code.
+ * Runs statements that mgrepl adds to the user's own, as "role" unless that is InvalidOid.  They
+ * are replicated like any other, but event triggers neither fire for them nor list them.  They must
+ * not call users' code.
  */
 extern void mgrepl_ddl_run_added(const char *sql, Oid role);
 
