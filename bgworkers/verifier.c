@@ -36,6 +36,7 @@
 #include "bgworkers/verify_member.h"
 #include "bgworkers/verify_visit.h"
 #include "bgworkers/worker.h"
+#include "pg/admin/verify_report.h"
 #include "pg/node/damage.h"
 #include "pg/node/database_map.h"
 #include "pg/node/order.h"
@@ -761,6 +762,8 @@ mgrepl_verifier_main(Datum arg)
 	state->heard_us = mgrepl_now_us();
 	for (;;)
 	{
+		mgrepl_verify_report_tend();
+
 		/* No latch announces a commit or a change of state, hence the short wait. */
 		mgrepl_verify_serve(Min(Max(next_pass_us(), not_before), mgrepl_now_us() + SECOND));
 		if (mgrepl_now_us() < Max(next_pass_us(), not_before))

@@ -11,8 +11,10 @@
 #include "utils/tuplestore.h"
 
 #include "core/wire.h"
+#include "pg/admin/health.h"
 #include "pg/admin/verify_piece.h"
 #include "pg/admin/verify_report.h"
+#include "pg/commit/verify_file.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
@@ -94,8 +96,11 @@ mgrepl_verify_report_table(const MgVerifyFinding *finding)
 	if (stored)
 		*entry = *finding;
 	LWLockRelease(mgrepl_shared->status_lock);
-	if (stored)
-		log_change(&before, finding);
+	if (!stored)
+		return;
+	if (Max(before.result, finding->result) > MG_VERIFY_NOT_COMPARED)
+		mgrepl_verify_file_save();
+	log_change(&before, finding);
 }
 
 void
@@ -123,6 +128,37 @@ mgrepl_verify_report_pass(uint64 pass, uint32 nodes, uint32 tables, uint64 rows)
 		if (v->findings[i].pass != pass && nodes >= 2)
 			v->findings[i].result = MG_VERIFY_EQUAL;
 	LWLockRelease(mgrepl_shared->status_lock);
+	mgrepl_verify_file_save();
+}
+
+/* Absent nodes count. */
+static bool
+has_other_data_node(void)
+{
+	int			n;
+	MgMemberHealth *rows = mgrepl_health_members(&n);
+	bool		found = false;
+
+	for (int i = 0; i < n; i++)
+		found |= !rows[i].member.self && rows[i].member.role == MG_ROLE_DATA;
+	pfree(rows);
+	return found;
+}
+
+void
+mgrepl_verify_report_tend(void)
+{
+	static bool is_decided = false;
+
+	if (is_decided || !mgrepl_node_takes_work())
+		return;
+	is_decided = true;
+	if (has_other_data_node())
+		return;
+	LWLockAcquire(mgrepl_shared->status_lock, LW_EXCLUSIVE);
+	memset(mgrepl_verify_shared->findings, 0, sizeof(mgrepl_verify_shared->findings));
+	LWLockRelease(mgrepl_shared->status_lock);
+	mgrepl_verify_file_save();
 }
 
 bool

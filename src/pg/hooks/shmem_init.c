@@ -18,6 +18,7 @@
 #include "pg/backup/chain.h"
 #include "pg/capture/common_extensions.h"
 #include "pg/commit/token.h"
+#include "pg/commit/verify_file.h"
 #include "pg/commit/verify_shared.h"
 #include "pg/condition/store.h"
 #include "pg/conflict/conflict_log.h"
@@ -256,6 +257,8 @@ mgrepl_shmem_startup(void)
 	}
 	mgrepl_counters_shmem_init();
 	mgrepl_verify_shmem_init();
+	if (!found)
+		mgrepl_verify_file_load();
 	mgrepl_group_conditions_shmem_init();
 	mgrepl_group_report_shmem_init();
 	mgrepl_group_members_shmem_init();
