@@ -43,6 +43,14 @@ ALTER TYPE first_name RENAME TO second_name;
 CREATE SCHEMA moved;
 ALTER TYPE second_name SET SCHEMA moved;
 
+-- privileges that pg_dump leaves out
+REVOKE SELECT ON information_schema.tables FROM PUBLIC;
+GRANT SELECT (table_name) ON information_schema.tables TO readers;
+REVOKE USAGE ON SCHEMA information_schema FROM PUBLIC;
+GRANT USAGE ON SCHEMA information_schema TO app;
+REVOKE EXECUTE ON FUNCTION information_schema._pg_expandarray FROM PUBLIC;
+REVOKE USAGE ON TYPE information_schema.yes_or_no FROM PUBLIC;
+
 -- comments that pg_dump leaves out
 COMMENT ON EXTENSION citext IS NULL;
 COMMENT ON FUNCTION citext_hash(citext) IS 'of an extension';
@@ -248,6 +256,11 @@ is($c->sql($new, q{SELECT obj_description('invalid'::regclass)}), 'not yet', 'an
 is($c->sql($new, q{SELECT has_table_privilege('readers', 'pg_buffercache', 'SELECT WITH GRANT OPTION')}), 't', "an extension's view has the rights that default privileges gave it");
 is($c->sql($new, q{SELECT obj_description('first_name(int, int)'::regprocedure), first_name(1, 2)}), 'of a constructor|[1,2)', 'the constructors of a renamed range keep their name');
 is($c->sql($new, q{SELECT definition FROM mgrepl.definitions() WHERE class = 'user mapping'}), '{password=p,user=u}', 'options are compared with their values');
+is($c->sql($new, q{SELECT has_table_privilege('app', 'information_schema.tables', 'SELECT'),
+	has_column_privilege('app', 'information_schema.tables', 'table_name', 'SELECT'), has_schema_privilege('readers', 'information_schema', 'USAGE'),
+	has_function_privilege('app', 'information_schema._pg_expandarray(anyarray)', 'EXECUTE'), has_type_privilege('app', 'information_schema.yes_or_no', 'USAGE'),
+	count(*) FROM pg_shdepend WHERE deptype = 'a' AND objid IN ('information_schema.tables'::regclass, 'information_schema'::regnamespace)}),
+	'f|t|f|f|f|2', 'information_schema has the privileges of the donor');
 is($c->sql($new, 'SELECT length(lo_get(4711))'), 4096, 'a large object ends where it was truncated');
 is($c->sql($new, q{SELECT count(*) FROM pg_trigger WHERE tgrelid = 'lax'::regclass AND tgconstraint <> 0 AND tgenabled = 'D'}), 3, 'triggers of constraints stay disabled');
 $c->refuses($new, 'SET mgrepl.replicate = off; BEGIN; REVOKE ALL ON DATABASE postgres FROM app; ALTER SCHEMA s OWNER TO admin; DROP TYPE span; DROP ROLE app',
