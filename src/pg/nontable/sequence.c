@@ -352,8 +352,8 @@ draw_from_cluster(Drawn *seq, Relation rel)
 	return draw.value;
 }
 
-static int64
-draw(Oid relid, bool check_rights)
+int64
+mgrepl_sequence_draw(Oid relid, bool check_rights)
 {
 	Drawn	   *seq = drawn_from(relid);
 	Relation	rel = open_if_shared(seq, true);
@@ -395,7 +395,7 @@ Datum
 mgrepl_sequence_nextval(PG_FUNCTION_ARGS)
 {
 	const FuncExpr *identity = identity_call(fcinfo);
-	int64		value = draw(PG_GETARG_OID(0), identity == NULL);
+	int64		value = mgrepl_sequence_draw(PG_GETARG_OID(0), identity == NULL);
 
 	if (identity != NULL && identity->funcresulttype == INT2OID)
 		PG_RETURN_INT16((int16) value);
@@ -475,15 +475,15 @@ set_sequence(Oid relid, int64 value, bool called)
 	}
 }
 
-static Datum
-shared_setval(PG_FUNCTION_ARGS)
+Datum
+mgrepl_sequence_setval(PG_FUNCTION_ARGS)
 {
 	set_sequence(PG_GETARG_OID(0), PG_GETARG_INT64(1), true);
 	PG_RETURN_INT64(PG_GETARG_INT64(1));
 }
 
-static Datum
-shared_setval3(PG_FUNCTION_ARGS)
+Datum
+mgrepl_sequence_setval3(PG_FUNCTION_ARGS)
 {
 	set_sequence(PG_GETARG_OID(0), PG_GETARG_INT64(1), PG_GETARG_BOOL(2));
 	PG_RETURN_INT64(PG_GETARG_INT64(1));
@@ -501,8 +501,8 @@ last_of(Drawn *seq)
 	return seq->last;
 }
 
-static Datum
-shared_currval(PG_FUNCTION_ARGS)
+Datum
+mgrepl_sequence_currval(PG_FUNCTION_ARGS)
 {
 	Drawn	   *seq = drawn_from(PG_GETARG_OID(0));
 
@@ -512,8 +512,8 @@ shared_currval(PG_FUNCTION_ARGS)
 	PG_RETURN_INT64(last_of(seq));
 }
 
-static Datum
-shared_lastval(PG_FUNCTION_ARGS)
+Datum
+mgrepl_sequence_lastval(PG_FUNCTION_ARGS)
 {
 	mgrepl_retry_refuse_lost(any_moved);
 	if (last_drawn == NULL)
@@ -697,10 +697,10 @@ mgrepl_sequence_install(void)
 {
 	static const MgReplacement replacements[] = {
 		{F_NEXTVAL, mgrepl_sequence_nextval},
-		{F_SETVAL_REGCLASS_INT8, shared_setval},
-		{F_SETVAL_REGCLASS_INT8_BOOL, shared_setval3},
-		{F_CURRVAL, shared_currval},
-		{F_LASTVAL, shared_lastval},
+		{F_SETVAL_REGCLASS_INT8, mgrepl_sequence_setval},
+		{F_SETVAL_REGCLASS_INT8_BOOL, mgrepl_sequence_setval3},
+		{F_CURRVAL, mgrepl_sequence_currval},
+		{F_LASTVAL, mgrepl_sequence_lastval},
 	};
 
 	mgrepl_builtins_replace(replacements, lengthof(replacements));

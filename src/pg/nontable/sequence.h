@@ -182,7 +182,13 @@ extern void mgrepl_sequence_install(void);
 /* From the planner hook.  Returns the query to plan, in which identity columns call nextval(). */
 extern Query *mgrepl_sequence_before_plan(Query *query);
 
-extern Datum mgrepl_sequence_nextval(PG_FUNCTION_ARGS); /* in the place of nextval_oid */
+/* These replace nextval_internal(), nextval_oid(), setval_oid() and so on. */
+extern int64 mgrepl_sequence_draw(Oid relid, bool check_rights);
+extern Datum mgrepl_sequence_nextval(PG_FUNCTION_ARGS);
+extern Datum mgrepl_sequence_setval(PG_FUNCTION_ARGS);
+extern Datum mgrepl_sequence_setval3(PG_FUNCTION_ARGS);
+extern Datum mgrepl_sequence_currval(PG_FUNCTION_ARGS);
+extern Datum mgrepl_sequence_lastval(PG_FUNCTION_ARGS);
 
 /* Has this transaction drawn the value from this node's block?  It remembers only recent ones. */
 extern bool mgrepl_sequence_has_drawn(Oid relid, int64 value);

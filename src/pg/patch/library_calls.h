@@ -4,8 +4,9 @@
  * C code calls a server function by its address, bypassing the table of built-in functions
  * (builtins.h).  The dynamic loader stores that address in a writable segment of the library.
  * Every word there that equals the address is assumed to be such a reference, and is overwritten.
- * Libraries that a session loads later are not affected.  A lazily bound call would be missed, but
- * PostgreSQL loads its modules and their dependencies with RTLD_NOW.
+ * A library that a session loads later needs its own call.  A lazily bound call would be missed,
+ * but PostgreSQL loads its modules and their dependencies with RTLD_NOW.  The server's own call of
+ * dlopen() has been bound since it loaded mgrepl.
  *
  * Probe: library_calls.
  * Tests: test/t/replication/078_sequences.pl, test/t/failover/715_failed_allocations.pl.

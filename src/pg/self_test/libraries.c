@@ -15,6 +15,7 @@
 #include "utils/snapmgr.h"
 
 #include "pg/groups/redirect.h"
+#include "pg/hooks/libraries.h"
 #include "pg/patch/library_calls.h"
 #include "pg/patch/postgres_fdw.h"
 #include "pg/self_test/probe.h"
@@ -52,6 +53,10 @@ mgrepl_probe_library_calls(void)
 	PushActiveSnapshot(GetTransactionSnapshot());
 	(void) DirectFunctionCall1(handler, PointerGetDatum(&block));
 	MG_PROBE_EXPECT(has_connected_to_spi, "a library's call to the server was not redirected");
+
+	/* Every installation has this library, and none preloads it. */
+	load_file("$libdir/utf8_and_iso8859_1", false);
+	MG_PROBE_EXPECT(mgrepl_libraries_loaded_later() > 0, "the loading of a library went unnoticed");
 }
 
 /* ---- postgres_fdw ---- */
