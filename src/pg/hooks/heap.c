@@ -1,7 +1,8 @@
 /*
  * pg/hooks/heap.c - see heap.h.
  *
- * writeset/cost counts each change of a row, which then has these steps, in this order:
+ * writeset/cost counts each change of a row, and capture/short_rows completes its values.  It then
+ * has these steps, in this order:
  *
  *	1. lock/row_locks computes the row's keys and locks them in the cluster.  For a speculative
  *	   insertion, lock/on_conflict then allows for rows that have arrived during the wait.
@@ -15,6 +16,7 @@
 #include "access/tableam.h"
 #include "utils/snapmgr.h"
 
+#include "pg/capture/short_rows.h"
 #include "pg/capture/unsent_locks.h"
 #include "pg/ddl/reconcile/old_rows.h"
 #include "pg/hooks/heap.h"
@@ -35,6 +37,7 @@ insert_row(Relation rel, TupleTableSlot *row, CommandId command, MgInsertOptions
 	MgRowLocks	locks;
 
 	mgrepl_cost_note_rows(rel, 1);
+	mgrepl_short_rows_complete(rel, row);
 	mgrepl_row_locks_before_insert(&locks, rel, &row, 1, false);
 	mgrepl_takeover_enter(rel);
 	mgrepl_ddl_old_rows_insert(rel, row, command, options, bulk);
@@ -48,6 +51,8 @@ insert_rows(Relation rel, TupleTableSlot **rows, int n, CommandId command,
 	MgRowLocks	locks;
 
 	mgrepl_cost_note_rows(rel, n);
+	for (int i = 0; i < n; i++)
+		mgrepl_short_rows_complete(rel, rows[i]);
 	mgrepl_row_locks_before_insert(&locks, rel, rows, n, false);
 	mgrepl_takeover_enter(rel);
 	mgrepl_heap.multi_insert(rel, rows, n, command, options, bulk);
@@ -61,6 +66,7 @@ insert_speculative(Relation rel, TupleTableSlot *row, CommandId command, MgInser
 	MgRowLocks	locks;
 
 	mgrepl_cost_note_rows(rel, 1);
+	mgrepl_short_rows_complete(rel, row);
 	mgrepl_row_locks_before_insert(&locks, rel, &row, 1, true);
 	mgrepl_on_conflict_before_insert(rel, row);
 	mgrepl_takeover_enter(rel);
@@ -85,6 +91,7 @@ update_row(Relation rel, ItemPointer tid, TupleTableSlot *row, MG_UPDATE_PARAMET
 	TM_Result	result;
 
 	mgrepl_cost_note_rows(rel, 1);
+	mgrepl_short_rows_complete(rel, row);
 	mgrepl_row_locks_before_change(&locks, rel, tid, row);
 	mgrepl_takeover_enter(rel);
 	result = mgrepl_heap.tuple_update(rel, tid, row, MG_UPDATE_ARGUMENTS, mode, indexes);
