@@ -18,6 +18,7 @@
 #include "pg/ddl/reconcile/kept_rows.h"
 #include "pg/ddl/reconcile/pending.h"
 #include "pg/ddl/reconcile/references.h"
+#include "pg/ddl/reconcile/refilled.h"
 #include "pg/ddl/reconcile/type_oids.h"
 #include "pg/ddl/reconcile/unlogged.h"
 #include "pg/followers/progress.h"
@@ -82,6 +83,8 @@ mgrepl_apply_message(const mg_event *event, mg_seqno seqno)
 		mgrepl_ddl_apply_conversion(&r);
 	if (!r.bad && kind == MG_MESSAGE_REFILLED)
 		mgrepl_ddl_forget_emptied();
+	if (!r.bad && kind == MG_MESSAGE_FROZEN)
+		mgrepl_refilled_apply_frozen(&r);
 	if (!r.bad && kind == MG_MESSAGE_RESULT)
 		mgrepl_digest_note_result(&r);
 	if (!r.bad && kind == MG_MESSAGE_TYPE_OIDS)

@@ -48,6 +48,7 @@
 #include "pg/ddl/reconcile/indexes.h"
 #include "pg/ddl/reconcile/inlined.h"
 #include "pg/ddl/reconcile/pending.h"
+#include "pg/ddl/reconcile/refilled.h"
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/ddl/rolling.h"
 #include "pg/ddl/statements.h"
@@ -265,6 +266,7 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	if (IsA(parsetree, CopyStmt))
 	{
 		mgrepl_reads_check_copy((CopyStmt *) parsetree);
+		mgrepl_refilled_capture_frozen((CopyStmt *) parsetree);
 		if (mgrepl_sequence_concerns_copy((CopyStmt *) parsetree))
 		{
 			uint64		rows = mgrepl_sequence_copy((CopyStmt *) parsetree, query_string);

@@ -105,6 +105,9 @@
 /* the first event: the rows that the writeset changes (pg/writeset/footprint.h) */
 #define MG_MESSAGE_FOOTPRINT 194
 
+/* text schema, text name: COPY FREEZE loads this table (pg/ddl/reconcile/refilled.h) */
+#define MG_MESSAGE_FROZEN	197
+
 /* text schema, text name: an unlogged table is being converted (pg/ddl/reconcile/unlogged.h) */
 #define MG_MESSAGE_CONVERSION 203
 
