@@ -315,6 +315,7 @@ attempt(MgSst *sst, mg_trouble *trouble)
 	copy_log_line(sst);
 	mgrepl_identity_prepare_copy();
 	mgrepl_donor_files_take();
+	mgrepl_arrival_match_tls(sst->conn);
 	if (t->auto_rebuild && !mgrepl_rebuild_check_member(sst->conn, sst->donor.name, trouble))
 		return false;			/* a forced bootstrap during the copy */
 	if (!mgrepl_transfer_no_way_back())
@@ -346,6 +347,7 @@ attempt_dump(MgSst *sst, mg_trouble *trouble)
 					sst->donor.name, sst->donor.sql_address, mgrepl_prepared_method(), (long long) sst->data.all_bytes, sst->data.gtid)));
 	pg_atomic_write_u64(&t->epoch, sst->epoch);
 	mgrepl_donor_files_fetch(sst->conn);
+	mgrepl_arrival_match_tls(sst->conn);
 	mgrepl_upgrade_begin();
 	mgrepl_transfer_set_stage(MG_TRANSFER_COPYING);
 	make_program(program, sst);

@@ -6,6 +6,7 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include "access/xact.h"
 #include "miscadmin.h"
 
 #include "core/address.h"
@@ -16,6 +17,7 @@
 #include "pg/config/files.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
+#include "pg/sst/donor_files.h"
 #include "pg/sst/options.h"
 #include "pg/sst/sst.h"
 #include "pg/submit/wait.h"
@@ -263,7 +265,11 @@ provide_certificate(void *arg)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("members require TLS of a donor, but %s", obstacle),
 				 errhint("Give this node a certificate, and set ssl = on.")));
-	(void) mgrepl_certificate_provide(MG_CERTIFICATE_NEW_NODE);
+
+	/* The files that these settings name may arrive with the copy. */
+	if (!mgrepl_donor_files_are_requested() ||
+		!(is_configured("ssl_cert_file") || is_configured("ssl_key_file")))
+		(void) mgrepl_certificate_provide(MG_CERTIFICATE_NEW_NODE);
 }
 
 static void
@@ -291,4 +297,38 @@ mgrepl_arrival_install(const MgArrival *arrival)
 		prepare_to_donate(provide_certificate);
 	prepare_to_donate(install_records);
 	(void) kill(PostmasterPid, SIGHUP);
+}
+
+static void
+enable_tls(void *arg)
+{
+	if (mgrepl_certificate_obstacle(MG_CERTIFICATE_NEW_NODE) != NULL)
+		return;
+	mgrepl_certificate_replace_unusable();
+	(void) mgrepl_certificate_provide(MG_CERTIFICATE_NEW_NODE);
+}
+
+/* Without an answer, TLS is the safer choice. */
+static bool
+has_tls(PGconn *donor)
+{
+	mg_trouble	ignored;
+	PGresult   *row = mg_donor_rows(donor, "SHOW ssl", &ignored);
+	bool		is_on = row == NULL || strcmp(PQgetvalue(row, 0, 0), "on") == 0;
+
+	PQclear(row);
+	return is_on;
+}
+
+void
+mgrepl_arrival_match_tls(PGconn *donor)
+{
+	MemoryContext caller = CurrentMemoryContext;
+
+	if (!mgrepl_donor_files_are_requested() || !has_tls(donor))
+		return;
+	StartTransactionCommand();
+	prepare_to_donate(enable_tls);
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(caller);
 }

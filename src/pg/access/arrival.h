@@ -44,6 +44,12 @@ extern void mgrepl_arrival_record_members(const char *addresses);
 /* For the joiner.  Fetches the files that a node which joins by address lacks, if it may. */
 extern void mgrepl_arrival_complete(const char *sql_address);
 
+/*
+ * For the joiner, after it has taken the donor's files (pg/sst/donor_files.h).  Enables TLS if the
+ * donor has it, because the access rules may demand it.  A failure is only logged.
+ */
+extern void mgrepl_arrival_match_tls(PGconn *donor);
+
 /* For the joiner, when a copy is complete.  Makes the next start use the cluster's database. */
 extern void mgrepl_arrival_switch_database(void);
 

@@ -169,12 +169,20 @@ names_missing_file(const char *setting)
 	return path != NULL && !is_readable(path);
 }
 
+/* Returns how many of the two default files the configuration names. */
+static int
+count_default_files(const List *config)
+{
+	return (strcmp(mgrepl_config_string(config, "ssl_cert_file"), CERT_FILE) == 0) +
+		(strcmp(mgrepl_config_string(config, "ssl_key_file"), KEY_FILE) == 0);
+}
+
 /*
  * Loads the files and the other TLS settings into this process, as a reload of the postmaster does.
  * With "ssl = on", an error in them would prevent the next start.
  */
-static void
-require_usable(const char *cert, const char *key)
+static bool
+can_load(const char *cert, const char *key)
 {
 	volatile bool is_usable = false;
 
@@ -185,7 +193,13 @@ require_usable(const char *cert, const char *key)
 		is_usable = secure_initialize(false) == 0;
 	}
 	MG_END_RUN();
-	if (!is_usable)
+	return is_usable;
+}
+
+static void
+require_usable(const char *cert, const char *key)
+{
+	if (!can_load(cert, key))
 		ereport(ERROR,
 				(errcode(ERRCODE_CONFIG_FILE_ERROR),
 				 errmsg("could not enable TLS with certificate \"%s\"", cert),
@@ -222,14 +236,9 @@ mgrepl_certificate_provide(MgCertificateOccasion occasion)
 	const char *cert = mgrepl_config_string(config, "ssl_cert_file");
 	const char *key = mgrepl_config_string(config, "ssl_key_file");
 
-	if (has_ssl(config, true))
-	{
-		bool		uses_default = strcmp(cert, CERT_FILE) == 0 && strcmp(key, KEY_FILE) == 0;
-
-		/* An operator's file may be missing for a moment while it is renewed. */
-		if (!uses_default || !is_copied(occasion))
-			return false;
-	}
+	/* An operator's file may be missing for a moment while it is renewed. */
+	if (has_ssl(config, true) && !(count_default_files(config) == 2 && is_copied(occasion)))
+		return false;
 	if (is_copied(occasion) || !is_readable(CERT_FILE) || !is_readable(KEY_FILE))
 		generate();
 	if (is_readable(cert) && is_readable(key))
@@ -243,6 +252,24 @@ mgrepl_certificate_provide(MgCertificateOccasion occasion)
 	if (!has_ssl(mgrepl_config_read_all(), true))
 		mgrepl_config_alter("ssl", "on");
 	return true;
+}
+
+/*
+ * One default file can be the partner of a file elsewhere.  Only the start of the server can test a
+ * key that needs ssl_passphrase_command.
+ */
+void
+mgrepl_certificate_replace_unusable(void)
+{
+	const List *config = mgrepl_config_read_all();
+
+	if (count_default_files(config) == 1 ||
+		mgrepl_config_string(config, "ssl_passphrase_command")[0] != '\0' ||
+		can_load(CERT_FILE, KEY_FILE))
+		return;
+	(void) unlink(CERT_FILE);
+	(void) unlink(KEY_FILE);
+	generate();
 }
 
 static bool

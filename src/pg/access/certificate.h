@@ -1,6 +1,6 @@
 /*
  * pg/access/certificate.h - enables TLS on this server, with a self-signed certificate if it has
- * none.  Only a certificate that mgrepl has created for another node is ever replaced.
+ * none.  Only a certificate that was copied from another node is ever replaced.
  */
 #ifndef MGREPL_ACCESS_CERTIFICATE_H
 #define MGREPL_ACCESS_CERTIFICATE_H
@@ -27,6 +27,12 @@ extern const char *mgrepl_certificate_obstacle(MgCertificateOccasion occasion);
  * error or a crash, the server still starts, and the call can be repeated.
  */
 extern bool mgrepl_certificate_provide(MgCertificateOccasion occasion);
+
+/*
+ * For a server whose default files can only be its donor's or mgrepl's.  Replaces them if they
+ * cannot be loaded, as when the donor has its key elsewhere or encrypted.
+ */
+extern void mgrepl_certificate_replace_unusable(void);
 
 /*
  * From _PG_init.  Creates the certificate again if the cluster requires TLS and the server would

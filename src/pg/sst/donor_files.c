@@ -188,8 +188,8 @@ require_lists(const char *rules)
 	}
 }
 
-static bool
-is_requested(void)
+bool
+mgrepl_donor_files_are_requested(void)
 {
 	return mg_join_request_get(mgrepl_new_node_request(), MG_JOIN_TAKES_FILES) != NULL;
 }
@@ -201,7 +201,7 @@ mgrepl_donor_files_take(void)
 	DIR		   *dir;
 	const struct dirent *entry;
 
-	if (!is_requested())
+	if (!mgrepl_donor_files_are_requested())
 		return;
 	rules = psprintf("%s\n%s", take_rules(HBA_FILE), take_rules(IDENT_FILE));
 	dir = AllocateDir(MGREPL_STAGING_DIR);
@@ -235,7 +235,7 @@ mgrepl_donor_files_fetch(PGconn *donor)
 	mg_trouble	trouble;
 	PGresult   *files;
 
-	if (!is_requested())
+	if (!mgrepl_donor_files_are_requested())
 		return;
 	files = mg_donor_rows(donor, "SELECT name, content FROM mgrepl.transfer_files()", &trouble);
 	if (files == NULL)

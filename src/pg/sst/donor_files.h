@@ -5,8 +5,8 @@
  * immediate subdirectory, the server takes pg_hba.conf, pg_ident.conf, the files that these two
  * include, and the TLS files that mgrepl has not generated.  Settings are not files; see pg/config.
  *
- * The joiner calls these functions.  They raise an error if they fail, and do nothing unless the
- * request has MG_JOIN_TAKES_FILES.
+ * The joiner calls the last two functions.  They raise an error if they fail, and do nothing unless
+ * the files are requested.
  */
 #ifndef MGREPL_SST_DONOR_FILES_H
 #define MGREPL_SST_DONOR_FILES_H
@@ -14,6 +14,9 @@
 #include "postgres.h"
 
 #include "sst/donor.h"
+
+/* Does this server have a request with MG_JOIN_TAKES_FILES? */
+extern bool mgrepl_donor_files_are_requested(void);
 
 /* Takes the files from the complete copy in the staging directory. */
 extern void mgrepl_donor_files_take(void);
