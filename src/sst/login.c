@@ -156,6 +156,10 @@ mg_transfer_options(const char *directory, const char *given)
 	bool		uses_role = !c.has_login &&
 		access(path_of(directory, MG_TRANSFER_PASSFILE, path), F_OK) == 0;
 	bool		uses_tls = !c.permits_plaintext && mg_transfer_requires_tls(directory);
+	const char *variable = getenv("PGSSLMODE");
+
+	/* Only the transfer role's channel binding can replace the environment's verification. */
+	c.has_sslmode |= !uses_role && variable != NULL && mg_tls_mode_is_strict(variable);
 
 	/* Another role may log in without SCRAM, which rules out channel binding. */
 	(void) snprintf(defaults, sizeof(defaults), "%s%s%s%s", uses_role ? " " MG_TRANSFER_LOGIN : "",

@@ -38,4 +38,13 @@ $c->alter_system(1, 'mgrepl.sst_conninfo' => "$login sslmode=disable");
 is($c->sql(1, 'SHOW mgrepl.sst_conninfo'), "$login sslmode=disable",
 	'an explicit sslmode is respected');
 
+$c->alter_system(2, 'mgrepl.sst_conninfo' => 'connect_timeout=9');
+$c->node(2)->stop;
+{
+	local $ENV{PGSSLMODE} = 'verify-full';
+	$c->node(2)->start;
+}
+is($c->sql(2, 'SHOW mgrepl.sst_conninfo'), 'connect_timeout=9',
+	"a strict PGSSLMODE of the server is not weakened");
+
 done_testing();
