@@ -180,6 +180,16 @@ report_old_data(const join_plan *p)
 	globfree(&kept);
 }
 
+/* Only a command that can be repeated leaves its lines in the access rules. */
+static void
+revoke_after_failure(const join_plan *p)
+{
+	bool		was_interrupted = cli_interrupted;
+
+	join_session_revoke(p);
+	cli_interrupted = was_interrupted;
+}
+
 /* The server has the cluster's data, and is stopped, restarting or running. */
 static int
 finish(join_plan *p)
@@ -191,6 +201,8 @@ finish(join_plan *p)
 	{
 		cli_hint("The data was copied completely. Correct the cause, and %s.",
 				 p->invited ? "repeat this command" : "start the server");
+		if (!p->invited)
+			revoke_after_failure(p);
 		return CLI_FAILED;
 	}
 	report_old_data(p);
@@ -325,6 +337,8 @@ undo(join_plan *p, int code)
 		cli_place_report(&p->place);
 		cli_hint("The data was copied completely. %s to let the node join.",
 				 p->invited && p->start ? "Repeat this command" : "Start its server");
+		if (!(p->invited && p->start))
+			revoke_after_failure(p);
 	}
 	cli_interrupted = was_interrupted;
 	return was_interrupted ? CLI_FAILED : code;
