@@ -5,6 +5,7 @@
  * databases that accept no connections have capture triggers.
  */
 #include "cli/command.h"
+#include "sst/inherited_file.h"
 #include "sst/settings.h"
 
 #define APPLICATION	"mgreplctl uninstall"
@@ -96,10 +97,12 @@ static const char hba_sql[] =
 " lo := lo_from_bytea(0, rest); PERFORM lo_export(lo, path), lo_unlink(lo);"
 " END IF; PERFORM pg_reload_conf(); END$$";
 
+/* The server does not start without MG_INHERITED_FILE, which has PostgreSQL's settings too. */
 static const char remains_sql[] =
 "SELECT string_agg(E'\\n  ' || item, '' ORDER BY item COLLATE \"C\") FROM ("
 "SELECT CASE WHEN f ^@ '/' THEN f ELSE current_setting('data_directory') || '/' || f END FROM ("
 " SELECT f FROM pg_ls_dir('.') f WHERE f ~ '^(pgsql_tmp[.])?mgrepl'"
+"  AND f <> '" MG_INHERITED_FILE "'"
 " UNION SELECT 'pg_stat/' || f FROM pg_ls_dir('pg_stat') f WHERE f ^@ 'mgrepl'"
 " UNION SELECT nullif(current_setting('mgrepl.' || s, true), '') || ending"
 "  FROM unnest('{key_file,peers_file,gcache_dir}'::text[]) s, unnest(ARRAY['', '.next']) ending"
