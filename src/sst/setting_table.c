@@ -101,6 +101,8 @@ const mg_setting_row mg_setting_table[] = {
 	{"ssl_ecdh_curve", CLUSTER, COMPARED, NULL},
 	{"ssl_groups", CLUSTER, COMPARED, NULL},
 	{"ssl_passphrase_command", MACHINE, SECRET, NULL},
+	{"ssl_ca_file", MACHINE, MENTIONED, NULL},
+	{"ssl_crl_*", MACHINE, MENTIONED, NULL},
 	{"ssl_*", MACHINE, 0, NULL},
 	{"ssl", MACHINE, 0, NULL},
 

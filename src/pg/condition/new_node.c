@@ -16,6 +16,7 @@
 #include "pg/condition/new_node.h"
 #include "pg/node/drain.h"
 #include "pg/node/final_error.h"
+#include "pg/node/secrets_due.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/error_fields.h"
 #include "pg/util/guc.h"
@@ -99,12 +100,12 @@ mgrepl_new_node_start_session(const char *user)
 				 errhint(OTHER_NODE)));
 }
 
-/* A node installs the cluster's access rules only while it catches up. */
+/* A node installs the cluster's access rules while it catches up, or just afterward. */
 static bool
 may_lack_rules(void)
 {
 	return mgrepl_shared != NULL && clustered_state() != MG_CLUSTERED_NO && !RecoveryInProgress() &&
-		!mgrepl_node_takes_work();
+		(!mgrepl_node_takes_work() || mgrepl_secrets_are_due());
 }
 
 /* The application's role, its password and its entry in pg_hba.conf come with the data. */

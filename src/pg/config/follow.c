@@ -27,6 +27,7 @@
 #include "pg/config/preload.h"
 #include "pg/config/validate.h"
 #include "pg/node/prepared_list.h"
+#include "pg/node/secrets_due.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
 #include "sst/data_files.h"
@@ -402,13 +403,14 @@ mgrepl_config_watch(void)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	MgNodeState state = mgrepl_node_state();
+	bool		has_caught_up = mgrepl_node_takes_work();
 	Pass		pass = {.reload_time = PgReloadTime,.time = GetCurrentTimestamp()};
 
 	/*
 	 * A restored backup must keep the settings that isolate it.  During a transfer, the joiner has
 	 * applied newer entries than this node's data has.
 	 */
-	if ((state != MG_NODE_JOINER && state != MG_NODE_JOINED && !mgrepl_node_takes_work()) ||
+	if ((state != MG_NODE_JOINER && state != MG_NODE_JOINED && !has_caught_up) ||
 		mgrepl_transfer_stage_runs(mgrepl_transfer_stage()))
 		return;
 	pass.context = AllocSetContextCreate(TopMemoryContext, "mgrepl settings", ALLOCSET_SMALL_SIZES);
@@ -438,6 +440,8 @@ mgrepl_config_watch(void)
 		latest = pass;
 		pass.context = previous;
 	}
+	if (has_caught_up)
+		mgrepl_secrets_note_applied();
 	MemoryContextSwitchTo(caller);
 	if (pass.context != NULL)
 		MemoryContextDelete(pass.context);

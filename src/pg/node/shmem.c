@@ -7,6 +7,7 @@
 #include "postgres.h"
 
 #include "host/os/clock.h"
+#include "pg/node/secrets_due.h"
 #include "pg/node/shmem.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -147,7 +148,9 @@ mgrepl_node_state_for_clients(void)
 
 	if (mgrepl_node_state_is_stale())
 		return MG_NODE_NON_PRIMARY;
-	return state == MG_NODE_SYNCED && mgrepl_node_applies_long() ? MG_NODE_JOINED : state;
+	if (state == MG_NODE_SYNCED && (mgrepl_node_applies_long() || mgrepl_secrets_are_due()))
+		return MG_NODE_JOINED;
+	return state;
 }
 
 const char *

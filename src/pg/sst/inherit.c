@@ -26,6 +26,7 @@
 #include "pg/config/follow.h"
 #include "pg/config/preload.h"
 #include "pg/config/validate.h"
+#include "pg/node/secrets_due.h"
 #include "pg/node/shmem.h"
 #include "pg/sst/inherit.h"
 #include "pg/sst/own_fit.h"
@@ -45,9 +46,11 @@ typedef struct Plan
 	bool		can_include;	/* postgresql.conf can be made to include that file */
 	List	   *own;			/* the node's effective settings, without the inherited file */
 	List	   *repeated;		/* the settings that have several lines in the node's files */
-	List	   *to_include;		/* the new contents of the inherited file */
+	List	   *kept;			/* the lines of the inherited file that no donor would bring back */
+	List	   *to_include;		/* the donor's values for the inherited file */
 	List	   *to_auto;		/* the changes of postgresql.auto.conf */
 	List	   *entries;		/* the cluster's entries that count as applied afterward */
+	bool		lacks_secrets;	/* an encrypted entry is left to the notifier */
 	List	   *notes;			/* a message for each setting that needs one */
 } Plan;
 
@@ -71,6 +74,29 @@ add_own(Plan *plan, ConfigVariable *item)
 	plan->own = lappend(list_delete_ptr(plan->own, earlier), item);
 }
 
+static bool
+comes_from_donor(const mg_setting_row *row)
+{
+	return row->scope == MG_SCOPE_CLUSTER && (row->flags & MG_SETTING_IN_TOKEN) == 0;
+}
+
+/*
+ * The inherited file can have the only line that preloads mgrepl.  After a restore, it also has
+ * settings of this node, such as its archive.
+ */
+static void
+add_inherited(Plan *plan, const ConfigVariable *item)
+{
+	if (pg_strcasecmp(item->name, SHARED_LIBRARIES) == 0)
+		plan->kept = mgrepl_config_put(plan->kept, item->name,
+									   mgrepl_preload_find(item->value));
+	else if (!comes_from_donor(mg_setting_row_of(item->name)))
+		plan->kept = mgrepl_config_put(plan->kept, item->name, item->value);
+
+	/* Once a setting is inherited, initdb's line is a comment, so another line is a choice. */
+	plan->repeated = mgrepl_config_put(plan->repeated, item->name, "");
+}
+
 static void
 read_own(Plan *plan)
 {
@@ -85,10 +111,8 @@ read_own(Plan *plan)
 	{
 		if (item->name == NULL)
 			continue;
-
-		/* Once a setting is inherited, initdb's line is a comment, so another line is a choice. */
 		if (strcmp(item->filename, plan->path) == 0)
-			plan->repeated = mgrepl_config_put(plan->repeated, item->name, "");
+			add_inherited(plan, item);
 		else
 			add_own(plan, item);
 	}
@@ -253,6 +277,17 @@ with_own_host(const char *list)
 }
 
 static void
+mention(Plan *plan, const char *name, const char *value)
+{
+	const char *here = GetConfigOption(name, false, false);
+
+	if (!mgrepl_config_is_equal(name, here, value))
+		note(plan, name, psprintf("%s is %s here: the donor's %s is not copied, because each node "
+								  "needs its own value", name, here[0] != '\0' ? here : "empty",
+								  shown(name, value)));
+}
+
+static void
 take_own_of_donor(Plan *plan, const char *name, const char *value, const char *source)
 {
 	const mg_setting_row *row = mg_setting_row_of(name);
@@ -266,15 +301,22 @@ take_own_of_donor(Plan *plan, const char *name, const char *value, const char *s
 	}
 	else if (strcmp(name, SHARED_LIBRARIES) == 0 && mgrepl_preload_others(value)[0] == '\0')
 		return;					/* the path of mgrepl itself is the machine's */
-	else if (row->scope == MG_SCOPE_CLUSTER && (row->flags & MG_SETTING_IN_TOKEN) == 0)
+	else if (comes_from_donor(row))
 		take_value(plan, name, value, is_auto_conf(source));
 	else if ((row->flags & MG_SETTING_HOSTS) != 0 && !is_set)
 		take_value(plan, name, with_own_host(value), false);
-	else if ((row->flags & MG_SETTING_MENTIONED) != 0 && !is_set &&
-			 !mgrepl_config_is_equal(name, GetConfigOption(name, false, false), value))
-		note(plan, name, psprintf("%s is %s here: the donor's %s is not copied, because each node "
-								  "needs its own value", name, GetConfigOption(name, false, false),
-								  shown(name, value)));
+	else if ((row->flags & MG_SETTING_MENTIONED) != 0 && !is_set)
+		mention(plan, name, value);
+}
+
+/* The notifier decrypts and applies the entry as soon as this node has the cluster's data. */
+static void
+defer_entry(Plan *plan, const char *name, const char *entry)
+{
+	const char *applied = mgrepl_config_applied_entry(name);
+
+	if (applied == NULL || strtoll(applied, NULL, 10) != strtoll(entry, NULL, 10))
+		plan->lacks_secrets = true;
 }
 
 static void
@@ -282,9 +324,11 @@ take_row(Plan *plan, mg_donor_setting row)
 {
 	const char *name = pstrdup(row.name);
 
-	/* The notifier applies an encrypted entry as soon as this node has the cluster's data. */
 	if (mg_entry_is_sealed(row.entry))
+	{
+		defer_entry(plan, name, row.entry);
 		return;
+	}
 	if (mg_entry_value(row.entry) != NULL)
 	{
 		take_entry(plan, name, pstrdup(row.entry));
@@ -367,7 +411,8 @@ write_plan(const Plan *plan)
 {
 	if (plan->can_include && (plan->to_include != NIL || access(plan->path, F_OK) == 0))
 	{
-		mgrepl_config_write(plan->path, MG_INHERITED_HEADING, plan->to_include);
+		mgrepl_config_write(plan->path, MG_INHERITED_HEADING,
+							add_all(add_all(NIL, plan->kept), plan->to_include));
 		if (!mg_inherited_include(ConfigFileName, is_included, plan->to_include))
 			ereport(ERROR,
 					(errcode_for_file_access(),
@@ -381,6 +426,8 @@ write_plan(const Plan *plan)
 		LWLockRelease(AutoFileLock);
 	}
 	mgrepl_config_mark_applied(plan->entries);
+	if (plan->lacks_secrets)
+		mgrepl_secrets_expect();
 	if (plan->to_include == NIL && plan->to_auto == NIL)
 		return;
 	ereport(LOG,

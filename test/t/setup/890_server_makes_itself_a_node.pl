@@ -133,6 +133,7 @@ becomes($first, $logins, 0, 'the used login is dropped');
 $token = sql($first, q{SELECT mgrepl.invite('c')});
 $first->wait_for_catchup($standby->name, 'replay', $first->lsn('write'));
 $standby->promote;
+$first->append_conf('postgresql.conf', "datestyle = 'iso, dmy'\nlock_timeout = 40min");
 my $started = sql($standby, 'SELECT pg_postmaster_start_time()');
 unlike(sql($standby, "SELECT mgrepl.join('$token')"), qr/ERROR/, 'a promoted standby joins');
 becomes($standby, 'SELECT node_state, pg_postmaster_start_time() FROM mgrepl.stat_node',
@@ -140,6 +141,8 @@ becomes($standby, 'SELECT node_state, pg_postmaster_start_time() FROM mgrepl.sta
 is(sql($standby, $names), 'c|shop|main|t', '... with the names of the token');
 is(sql($standby, 'SELECT count(*) FROM pg_settings WHERE pending_restart AND name ~ $$_name$$'),
 	0, '... which need no restart either');
+becomes($standby, 'SHOW datestyle; SHOW lock_timeout; SHOW mgrepl.prepared_transactions',
+	"ISO, DMY\n40min\noff", "... and with the member's settings");
 
 # ---- all nodes are alike ----
 for my $node ($empty, $standby)

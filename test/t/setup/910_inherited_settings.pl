@@ -23,6 +23,7 @@ app.api_token = 'donor-token'
 mgrepl.segment = 2
 pg_stat_statements.track = all
 log_directory = '/var/log/first'
+ssl_crl_dir = '/etc/revoked'
 END
 my $c = MgCluster->new(nodes => 1, calm => 1, prepared_transactions => '',
 	conf => $MgCluster::transfer_conf, node_conf => { 1 => "include '$etc/first.conf'\n" });
@@ -82,6 +83,7 @@ like($said, qr/lock_timeout = '30min' in "\Q$etc\E.site.conf" is kept, but the d
 	"the caller learns of a value in the node's included file");
 like($said, qr/temp_buffers = '7MB' .* is overridden by the cluster setting '9MB'/, '... and of a lost one');
 like($said, qr/mgrepl.segment is 0 here/, '... and of the segment');
+like($said, qr/ssl_crl_dir is empty here/, '... and of what verifies clients');
 unlike($said, qr/-token/, '... but of no secret');
 is(show($new, qw(timezone statement_timeout ssl_min_protocol_version maintenance_work_mem), $prepared),
 	'Asia/Tokyo|50min|TLSv1.3|33MB|off', "the node has the donor's settings");
@@ -165,10 +167,29 @@ ok($c->wait_sql(1, $issuers, '0|'), '... and those of one authority are not');
 
 # ---- a former member, which needs no copy ----
 $c->sql($new, 'SELECT mgrepl.leave()');
-append_to_file("$etc/first.conf", "statement_timeout = 55min\n");
+append_to_file("$etc/first.conf", "statement_timeout = 55min\nshared_preload_libraries = mgrepl\n");
+append_to_file("$data/mgrepl.inherited.conf", "archive_timeout = 77\n");    # as a restore does
+$c->sql(1, "SELECT mgrepl.set('mgrepl.hba_rules', '$rule; $rule')");
+$c->pause_workers($new, 'mgrepl notifier');
 my $token = $c->main->sql(1, "SELECT mgrepl.invite('" . $c->node($new)->name . "')");
 like(try_join($new, $token)->{err}, qr/TimeZone = 'Europe.Rome' .* is kept/, 'a token reports a difference');
+is($c->status($new, 'node_state'), 'JOINED', 'a node that lacks the access rules is not SYNCED');
+$c->resume($new);
 $c->wait_synced($new);
-is(show($new, 'statement_timeout'), '55min', "... and brings the member's present settings");
+is($c->sql($new, $has_rule), 2, '... until it has them');
+is(show($new, 'statement_timeout'), '55min', "the token brings the member's present settings");
+is($c->sql($new, q{SELECT string_agg(setting, ' ' ORDER BY name) FROM pg_file_settings
+		WHERE sourcefile ~ 'inherited.conf$'
+		AND name IN ('archive_timeout', 'shared_preload_libraries')}),
+	'77 mgrepl', '... and the inherited file keeps the library and what belongs to the node');
+
+# ---- a standalone server again ----
+$c->sql($new, 'SELECT mgrepl.leave()');
+$c->node($new)->append_conf('postgresql.auto.conf', "shared_preload_libraries = ''");
+$c->node($new)->restart;
+my $remains = MgCluster::tool('', 'uninstall', '-d', $c->node($new)->connstr('postgres'))->{out};
+like($remains, qr/^  \S*mgrepl[.]settings$/m, 'uninstall lists the files that can be removed');
+unlike($remains, qr/^  \S*inherited[.]conf$/m, '... but not the one that a start needs');
+$c->node($new)->stop;
 
 done_testing();
