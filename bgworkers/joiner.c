@@ -49,6 +49,7 @@
 #include "pg/sst/donor_files.h"
 #include "pg/sst/dump.h"
 #include "pg/sst/identity.h"
+#include "pg/sst/inherit.h"
 #include "pg/sst/prepared.h"
 #include "pg/sst/rebuild.h"
 #include "pg/sst/restart.h"
@@ -315,6 +316,8 @@ attempt(MgSst *sst, mg_trouble *trouble)
 	copy_log_line(sst);
 	mgrepl_identity_prepare_copy();
 	mgrepl_donor_files_take();
+	if (!mgrepl_inherit_with_files(sst->conn, trouble))
+		return false;
 	mgrepl_arrival_match_tls(sst->conn);
 	if (t->auto_rebuild && !mgrepl_rebuild_check_member(sst->conn, sst->donor.name, trouble))
 		return false;			/* a forced bootstrap during the copy */
@@ -347,6 +350,8 @@ attempt_dump(MgSst *sst, mg_trouble *trouble)
 					sst->donor.name, sst->donor.sql_address, mgrepl_prepared_method(), (long long) sst->data.all_bytes, sst->data.gtid)));
 	pg_atomic_write_u64(&t->epoch, sst->epoch);
 	mgrepl_donor_files_fetch(sst->conn);
+	if (!mgrepl_inherit_with_files(sst->conn, trouble))
+		return false;
 	mgrepl_arrival_match_tls(sst->conn);
 	mgrepl_upgrade_begin();
 	mgrepl_transfer_set_stage(MG_TRANSFER_COPYING);

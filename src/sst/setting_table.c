@@ -24,6 +24,7 @@
 #define HOSTS		MG_SETTING_HOSTS
 #define MENTIONED	MG_SETTING_MENTIONED
 #define IN_TOKEN	MG_SETTING_IN_TOKEN
+#define WITH_FILE	MG_SETTING_WITH_FILE
 #define ORDINARY	(SETTABLE | COMPARED)
 
 #define ANY_VALUE	"*"
@@ -101,8 +102,8 @@ const mg_setting_row mg_setting_table[] = {
 	{"ssl_ecdh_curve", CLUSTER, COMPARED, NULL},
 	{"ssl_groups", CLUSTER, COMPARED, NULL},
 	{"ssl_passphrase_command", MACHINE, SECRET, NULL},
-	{"ssl_ca_file", MACHINE, MENTIONED, NULL},
-	{"ssl_crl_*", MACHINE, MENTIONED, NULL},
+	{"ssl_ca_file", MACHINE, MENTIONED | WITH_FILE, NULL},
+	{"ssl_crl_*", MACHINE, MENTIONED | WITH_FILE, NULL},
 	{"ssl_*", MACHINE, 0, NULL},
 	{"ssl", MACHINE, 0, NULL},
 

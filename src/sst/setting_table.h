@@ -52,6 +52,9 @@ typedef enum mg_setting_scope
 /* The invitation token carries the value, so a joiner does not take it from its donor. */
 #define MG_SETTING_IN_TOKEN		0x200
 
+/* The value names a file for verifying clients.  A joiner that gets the file takes the setting. */
+#define MG_SETTING_WITH_FILE	0x400
+
 typedef struct mg_setting_row
 {
 	const char *pattern;		/* a name or a pattern of fnmatch(3); NULL ends the table */

@@ -28,6 +28,7 @@
 #include "pg/config/validate.h"
 #include "pg/node/secrets_due.h"
 #include "pg/node/shmem.h"
+#include "pg/sst/donor_files.h"
 #include "pg/sst/inherit.h"
 #include "pg/sst/own_fit.h"
 #include "pg/util/guc.h"
@@ -287,6 +288,14 @@ mention(Plan *plan, const char *name, const char *value)
 								  shown(name, value)));
 }
 
+/* Is the file that this setting names expected with the donor's files? */
+static bool
+comes_with_files(const char *name, const char *value)
+{
+	return mg_setting_has(name, MG_SETTING_WITH_FILE) && mgrepl_donor_files_are_requested() &&
+		path_is_relative_and_below_cwd(value);
+}
+
 static void
 take_own_of_donor(Plan *plan, const char *name, const char *value, const char *source)
 {
@@ -305,7 +314,7 @@ take_own_of_donor(Plan *plan, const char *name, const char *value, const char *s
 		take_value(plan, name, value, is_auto_conf(source));
 	else if ((row->flags & MG_SETTING_HOSTS) != 0 && !is_set)
 		take_value(plan, name, with_own_host(value), false);
-	else if ((row->flags & MG_SETTING_MENTIONED) != 0 && !is_set)
+	else if ((row->flags & MG_SETTING_MENTIONED) != 0 && !is_set && !comes_with_files(name, value))
 		mention(plan, name, value);
 }
 
@@ -471,6 +480,53 @@ mgrepl_inherit_for_transfer(PGconn *donor, mg_trouble *trouble)
 	if (pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_NO)
 		return mgrepl_inherit_settings(donor, trouble);
 	return mgrepl_config_take_from_donor(donor, trouble);
+}
+
+bool
+mgrepl_inherit_with_files(PGconn *donor, mg_trouble *trouble)
+{
+	List	   *own;
+	List	   *taken = NIL;
+	const char *lacking = NULL;
+	PGresult   *rows;
+	ListCell   *cell;
+
+	if (!mgrepl_donor_files_are_requested())
+		return true;
+	own = mgrepl_config_read_all();
+	rows = mg_donor_settings(donor, trouble);
+	if (rows == NULL)
+		return false;
+	for (int i = 0; i < PQntuples(rows); i++)
+	{
+		mg_donor_setting row = mg_donor_setting_at(rows, i);
+
+		if (row.value == NULL || row.value[0] == '\0' ||
+			!mg_setting_has(row.name, MG_SETTING_WITH_FILE) ||
+			mgrepl_config_find(own, row.name) != NULL)
+			continue;
+		if (comes_with_files(row.name, row.value) && access(row.value, R_OK) == 0)
+			taken = mgrepl_config_put(taken, pstrdup(row.name), pstrdup(row.value));
+		else
+			lacking = pstrdup(row.name);
+	}
+	PQclear(rows);
+
+	/* An authority without its revocation list would admit revoked certificates. */
+	if (lacking != NULL)
+	{
+		ereport(LOG,
+				(errmsg("mgrepl: the donor's settings for client certificates are not copied, "
+						"because the file of \"%s\" is not", lacking)));
+		return true;
+	}
+	foreach(cell, taken)
+	{
+		const ConfigVariable *item = lfirst(cell);
+
+		mgrepl_config_alter(item->name, item->value);
+	}
+	return true;
 }
 
 void

@@ -29,6 +29,12 @@ extern bool mgrepl_inherit_settings(PGconn *donor, mg_trouble *trouble);
 extern bool mgrepl_inherit_for_transfer(PGconn *donor, mg_trouble *trouble);
 
 /*
+ * In the joiner, after it has taken the donor's files (donor_files.h).  Writes the settings that
+ * name such files, if all of those files have arrived.  Returns false if the donor does not answer.
+ */
+extern bool mgrepl_inherit_with_files(PGconn *donor, mg_trouble *trouble);
+
+/*
  * Sends the client a notice for each value that was replaced, or that differs from the donor's,
  * if this or another process has inherited settings since the current statement began.
  */

@@ -46,8 +46,10 @@ is(sql('b', 'SHOW ssl'), 'on', '... and offers TLS with its own');
 
 configure('mgrepl.sst_conninfo' => 'sslmode=require');
 certificate(data('a') . '/shared.crt', data('a') . '/shared.key');
+configure(ssl_ca_file => 'shared.crt');
 joins('c', 'a node names files that arrive with the copy', '--donor=a',
 	'--set=ssl_cert_file=shared.crt', '--set=ssl_key_file=shared.key');
 is(sql('c', 'SHOW ssl', 'SHOW ssl_cert_file'), "on\nshared.crt", '... and uses them');
+is(sql('c', 'SHOW ssl_ca_file'), 'shared.crt', "... and the donor's authority for clients");
 
 done_testing();
