@@ -79,11 +79,16 @@ has_all_nodes(void)
 
 /* ---- one relation ---- */
 
+/* The relation is not locked until a statement alters it, so it may have been dropped. */
 static char *
 name_of(Oid relid)
 {
-	return quote_qualified_identifier(get_namespace_name(get_rel_namespace(relid)),
-									  get_rel_name(relid));
+	const char *schema = get_namespace_name(get_rel_namespace(relid));
+	const char *name = get_rel_name(relid);
+
+	if (schema == NULL || name == NULL)
+		elog(ERROR, "cache lookup failed for relation %u", relid);
+	return quote_qualified_identifier(schema, name);
 }
 
 /* The statement for execute_statement(), which gets only the relation as its argument */

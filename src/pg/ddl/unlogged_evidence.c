@@ -7,14 +7,15 @@
 #include "postgres.h"
 
 #include "access/htup_details.h"
+#include "access/relation.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_sequence.h"
-#include "executor/spi.h"
 #include "nodes/makefuncs.h"
-#include "utils/builtins.h"
+#include "storage/lmgr.h"
 #include "utils/lsyscache.h"
+#include "utils/rel.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
@@ -24,6 +25,7 @@
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
+#include "pg/nontable/sequence.h"
 #include "pg/submit/ask.h"
 #include "pg/util/session.h"
 
@@ -45,23 +47,16 @@ static MgWorkKind answerers = {
 	.type = "mgrepl unlogged check",.function = "mgrepl_unlogged_answer_main"
 };
 
+/* A query would run as a superuser, and the owner could give the sequence's name to a view. */
 static Position
-read_position(Oid sequence)
+read_position(Oid relid)
 {
-	const char *name = quote_qualified_identifier(get_namespace_name(get_rel_namespace(sequence)),
-												  get_rel_name(sequence));
-	Position	position;
-	bool		is_null;
+	Relation	relation = relation_open(relid, NoLock);
+	Position	position = {0};
 
-	if (SPI_connect() != SPI_OK_CONNECT ||
-		SPI_execute(psprintf("SELECT last_value, is_called FROM %s", name), true,
-					1) != SPI_OK_SELECT || SPI_processed != 1)
-		elog(ERROR, "could not read sequence %s", name);
-	position.last_value =
-		DatumGetInt64(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &is_null));
-	position.is_called =
-		DatumGetBool(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 2, &is_null));
-	SPI_finish();
+	if (relation->rd_rel->relkind == RELKIND_SEQUENCE)
+		mgrepl_sequence_read(relation, &position.last_value, &position.is_called);
+	relation_close(relation, NoLock);
 	return position;
 }
 
@@ -71,17 +66,19 @@ MgOthersHave
 mgrepl_unlogged_ask_others(Oid relid)
 {
 	static mg_buf question;		/* kept, so that an error leaks nothing */
-	Position	position = {0};
+	Position	position;
 	MgObjection objection;
 
-	if (get_rel_relkind(relid) == RELKIND_SEQUENCE)
-		position = read_position(relid);
+	/* The lock ends before the wait, because another node may convert the relation meanwhile. */
+	LockRelationOid(relid, AccessShareLock);
+	position = read_position(relid);
 	(void) mgrepl_ask_begin(&question, MG_QUESTION_UNLOGGED);
 	mg_buf_put_u32(&question, mgrepl_database_number());
 	mg_buf_put_text(&question, get_namespace_name(get_rel_namespace(relid)));
 	mg_buf_put_text(&question, get_rel_name(relid));
 	mg_buf_put_u64(&question, (uint64) position.last_value);
 	mg_buf_put_u8(&question, position.is_called);
+	UnlockRelationOid(relid, AccessShareLock);
 	if (!mgrepl_ask(&question, &objection))
 		return mgrepl_ask_all_agree(&question) ? MG_OTHERS_HAVE_NOTHING : MG_OTHERS_UNKNOWN;
 	return strcmp(objection.what, HAS_MORE) == 0 ? MG_OTHERS_HAVE_MORE : MG_OTHERS_UNKNOWN;
