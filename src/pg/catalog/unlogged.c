@@ -39,7 +39,7 @@ mgrepl_unlogged_define(void)
 bool
 mgrepl_unlogged_is_ruled_out(void)
 {
-	return mgrepl_upgrade_is_complete() && !debug_keep_unlogged;
+	return mgrepl_upgrade_has_switched() && !debug_keep_unlogged;
 }
 
 static bool

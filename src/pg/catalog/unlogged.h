@@ -18,7 +18,7 @@
 /* Defines mgrepl.debug_keep_unlogged.  For _PG_init(). */
 extern void mgrepl_unlogged_define(void);
 
-/* Do these rules apply?  Until an upgrade is complete, those of release 1.7 do. */
+/* Do these rules apply?  Until an upgraded cluster has switched, those of release 1.7 do. */
 extern bool mgrepl_unlogged_is_ruled_out(void);
 
 /* Is it a pending table, partitioned table or sequence?  It need not be locked, or exist. */

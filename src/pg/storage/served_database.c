@@ -199,7 +199,7 @@ is_contested(Oid database)
 	if (name == NULL || !mgrepl_guc_lists_database(name) || pg_str_endswith(name, ADDED_SUFFIX) ||
 		strncmp(name, DROPPED_PREFIX, strlen(DROPPED_PREFIX)) == 0)
 		return false;
-	return mgrepl_clustered() && mgrepl_upgrade_is_complete() &&
+	return mgrepl_clustered() && mgrepl_upgrade_has_switched() &&
 		!mgrepl_database_is_replicated(database);
 }
 

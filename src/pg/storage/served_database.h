@@ -9,8 +9,8 @@
  * superuser can change it.  The timeline identifies the node's data directory, because a state
  * transfer gives the node its donor's contents.
  *
- * These functions need a transaction.  They refuse nothing before an upgrade is complete, or with
- * mgrepl.replicate = off.
+ * These functions need a transaction.  They refuse nothing before an upgraded cluster has switched,
+ * or with mgrepl.replicate = off.
  */
 #ifndef MGREPL_STORAGE_SERVED_DATABASE_H
 #define MGREPL_STORAGE_SERVED_DATABASE_H
