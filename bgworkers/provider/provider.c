@@ -425,7 +425,7 @@ tell_seen(uint64 committed)
 	mgrepl_me.seen_due = mgrepl_me.now + SEEN_US;
 	in.last_seen = mgrepl_seen_lowest(Max(committed_a_moment_ago(committed), held), held);
 	in.up = mgrepl_upgrade_extension_is_updated();
-	in.flags = mgrepl_upgrade_is_complete() &&
+	in.flags = mgrepl_upgrade_has_switched() &&
 		pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES;
 	mgrepl_provider_step(&in);
 }

@@ -118,13 +118,19 @@ set_switched(bool has_switched)
 	mgrepl_upgrade_follow();
 }
 
+static void
+write_marker(const char *path)
+{
+	if (mg_statefile_write(path, MGREPL_VERSION, strlen(MGREPL_VERSION)) != MG_OK)
+		ereport(ERROR,
+				(errcode_for_file_access(),
+				 errmsg("mgrepl: could not write file \"%s\": %m", path)));
+}
+
 void
 mgrepl_upgrade_begin(void)
 {
-	if (mg_statefile_write(UPGRADING_FILE, MGREPL_VERSION, strlen(MGREPL_VERSION)) != MG_OK)
-		ereport(ERROR,
-				(errcode_for_file_access(),
-				 errmsg("mgrepl: could not write file \"%s\": %m", UPGRADING_FILE)));
+	write_marker(UPGRADING_FILE);
 	set_switched(false);
 }
 
@@ -133,7 +139,8 @@ mgrepl_upgrade_load(bool is_member)
 {
 	if (exists(UPGRADING_FILE))
 		set_switched(false);
-	else if (is_member && mgrepl_position_data_format() < MG_DATA_FORMAT_UPGRADED)
+	else if (is_member && mgrepl_position_data_format() < MG_DATA_FORMAT_UPGRADED &&
+			 !exists(SWITCHED_FILE))
 		mgrepl_upgrade_begin();
 	else
 		set_switched(true);
@@ -144,6 +151,10 @@ mgrepl_upgrade_forget(void)
 {
 	if (exists(UPGRADING_FILE))
 		(void) durable_unlink(UPGRADING_FILE, ERROR);
+
+	/* With an older extension, the next start would take the data for that of an older cluster. */
+	if (!mgrepl_upgrade_extension_is_updated())
+		write_marker(SWITCHED_FILE);
 	set_switched(true);
 }
 
