@@ -81,6 +81,20 @@ in_transaction(void (*step) (void))
 }
 
 static void
+check_further(void)
+{
+	refuse_prepared();
+	mgrepl_ddl_require_none_on_temporary();
+	mgrepl_ddl_check_installed_extensions();
+}
+
+void
+mgrepl_adopt_check_further_database(void)
+{
+	in_transaction(check_further);
+}
+
+static void
 record(void)
 {
 	refuse_prepared();
@@ -92,9 +106,7 @@ static void
 install_triggers(void)
 {
 	wait_for_older_transactions();
-	refuse_prepared();
-	mgrepl_ddl_require_none_on_temporary();
-	mgrepl_ddl_check_installed_extensions();
+	check_further();			/* those transactions may have added an obstacle */
 	(void) mgrepl_capture_install_all();
 }
 
@@ -257,6 +269,8 @@ mgrepl_adopt_databases(void)
 		(MyDatabaseId == main_database && mgrepl_unlogged_list_pending() != NIL))
 		require_unused_transaction();
 	mgrepl_adopt_check_main();
+	foreach(cell, oids)
+		mgrepl_visit(lfirst_oid(cell), "mgrepl_adopt_check_further_database");
 	check_subscriptions(lcons_oid(main_database, list_copy(oids)));
 	mgrepl_fit_require_for_cluster(lcons_oid(main_database, list_copy(oids)));
 	adopt(main_database, "mgrepl_adopt_main_database");

@@ -11,8 +11,9 @@
 
 /*
  * For the main database, those that mgrepl.databases names, and template1 if it names any.  First
- * makes the checks of a start in all of them (pg/sst/own_fit.h), whose errors change nothing.  Then
- * installs the capture triggers, and converts the unlogged relations, each with a notice.
+ * checks all of them, also as a start does (pg/sst/own_fit.h).  An error there changes nothing, so
+ * the operator can still exclude a database.  Then installs the capture triggers, and converts the
+ * unlogged relations, each with a notice.
  */
 extern void mgrepl_adopt_databases(void);
 
@@ -26,5 +27,6 @@ extern void mgrepl_adopt_require_capture(void);
 extern PGDLLEXPORT void mgrepl_adopt_main_database(void);
 extern PGDLLEXPORT void mgrepl_adopt_this_database(void);
 extern PGDLLEXPORT void mgrepl_adopt_check_this_database(void);
+extern PGDLLEXPORT void mgrepl_adopt_check_further_database(void);
 
 #endif							/* MGREPL_ADMIN_ADOPT_H */
