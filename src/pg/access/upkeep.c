@@ -198,7 +198,7 @@ attempt(void (*step) (void *), void *arg)
 
 	if (error == NULL)
 		return true;
-	if (strncmp(error->message, state.error, sizeof(state.error) - 1) != 0)
+	if (strncmp(state.error, error->message, sizeof(state.error) - 1) != 0)
 		ereport(LOG,
 				(errmsg("mgrepl: could not prepare this node for state transfers: %s",
 						error->message),

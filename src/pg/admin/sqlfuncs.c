@@ -531,8 +531,17 @@ join(PG_FUNCTION_ARGS)
 	/* A member of a superseded branch would otherwise stay with that branch's primary component. */
 	if (!PG_ARGISNULL(0) && mgrepl_condition_is_raised(MG_COND_OTHER_BRANCH))
 		leave_closed_cluster();
-	command_join(MG_COMMAND_JOIN, list, is_invited);
-	mgrepl_inherit_report();
+
+	/* The inherited settings remain after a failure, so they are reported then too. */
+	PG_TRY();
+	{
+		command_join(MG_COMMAND_JOIN, list, is_invited);
+	}
+	PG_FINALLY();
+	{
+		mgrepl_inherit_report();
+	}
+	PG_END_TRY();
 	if (!mgrepl_node_takes_work())
 		PG_RETURN_NULL();		/* a copy is on its way: the position is that of the data which it replaces */
 	return gtid_datum(fcinfo);

@@ -356,3 +356,10 @@ mgrepl_config_validate(const char *name, const char *value)
 	if (mgrepl_config_affects_start(setting))
 		check_start(name, value);
 }
+
+bool
+mgrepl_config_accepts(const char *name, const char *value)
+{
+	return set_config_option(name, value, PGC_POSTMASTER, PGC_S_FILE, GUC_ACTION_SET, false, DEBUG3,
+							 false) != 0;
+}

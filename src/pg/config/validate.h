@@ -18,6 +18,9 @@
  */
 extern void mgrepl_config_validate(const char *name, const char *value);
 
+/* Returns true if the checks of this setting accept the value.  Changes nothing. */
+extern bool mgrepl_config_accepts(const char *name, const char *value);
+
 /* Returns true if a valid value of this setting can keep the server from starting. */
 extern bool mgrepl_config_affects_start(const struct config_generic *setting);
 

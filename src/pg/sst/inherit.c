@@ -63,6 +63,12 @@ is_auto_conf(const char *path)
 	return strcmp(slash != NULL ? slash + 1 : path, PG_AUTOCONF_FILENAME) == 0;
 }
 
+static bool
+is_in_file(const ConfigVariable *item, const char *path)
+{
+	return strcmp(path, item->filename) == 0;
+}
+
 /* ---- the node's own settings ---- */
 
 static void
@@ -112,7 +118,7 @@ read_own(Plan *plan)
 	{
 		if (item->name == NULL)
 			continue;
-		if (strcmp(item->filename, plan->path) == 0)
+		if (is_in_file(item, plan->path))
 			add_inherited(plan, item);
 		else
 			add_own(plan, item);
@@ -133,7 +139,7 @@ is_choice(const Plan *plan, const ConfigVariable *own)
 		list_member_ptr(mgrepl_config_command_line(), own))
 		return true;
 	return pg_strcasecmp(own->name, SHARED_LIBRARIES) != 0 &&
-		(strcmp(own->filename, ConfigFileName) != 0 ||
+		(!is_in_file(own, ConfigFileName) ||
 		 mgrepl_config_find(plan->repeated, own->name) != NULL);
 }
 
@@ -176,9 +182,7 @@ is_usable(const char *name, const char *value)
 	/* GetConfigOption() also knows the former names of settings. */
 	if (mgrepl_config_definition(name) == NULL)
 		return GetConfigOption(name, true, false) != NULL;
-	return !mg_setting_has(name, MG_SETTING_OPTIONAL) ||
-		set_config_option(name, value, PGC_POSTMASTER, PGC_S_FILE, GUC_ACTION_SET, false, DEBUG3,
-						  false) != 0;
+	return !mg_setting_has(name, MG_SETTING_OPTIONAL) || mgrepl_config_accepts(name, value);
 }
 
 static void
@@ -210,8 +214,7 @@ take_value(Plan *plan, const char *name, const char *value, bool prefers_auto)
 
 	/* A reload applies both lines if a later one spells the name otherwise, as in "timezone". */
 	name = asc_tolower(name, strlen(name));
-	if (prefers_auto || !plan->can_include ||
-		(own != NULL && strcmp(own->filename, ConfigFileName) != 0))
+	if (prefers_auto || !plan->can_include || (own != NULL && !is_in_file(own, ConfigFileName)))
 		plan->to_auto = mgrepl_config_put(plan->to_auto, name, value);
 	else
 		plan->to_include = mgrepl_config_put(plan->to_include, name, value);

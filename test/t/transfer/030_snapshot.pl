@@ -5,7 +5,7 @@
 use strict;
 use warnings;
 
-use File::Path qw(make_path);
+use File::Path qw(make_path remove_tree);
 use MgCluster;
 use Test::More;
 
@@ -68,8 +68,7 @@ sub archives
 	return hex substr $segment, 0, 8;
 }
 
-# A table outside the main database would make the joiner keep its old data.
-$c->sql($new, 'DROP EXTENSION mgrepl; CHECKPOINT');
+# The table makes the joiner keep its old data.
 $c->main->sql($new, "CREATE TABLE mine (id int); INSERT INTO mine VALUES (1); ALTER SYSTEM SET maintenance_work_mem = '77MB'");
 PostgreSQL::Test::Utils::append_to_file($c->node($new)->data_dir . '/pg_hba.conf', "# the joiner's\n");
 PostgreSQL::Test::Utils::append_to_file($c->node($new)->data_dir . '/my_own_file', "mine\n");
@@ -120,7 +119,9 @@ ok(!-e $c->node($new)->data_dir . '/recovery.signal', 'no signal of it is left')
 }
 ok($c->try($new, 'UPDATE t SET n = n + 1 WHERE id = 1')->{ok}, 'the new node takes writes');
 MgCluster::wait_for('the old data to be removed', sub { !-e $c->node($new)->data_dir . '/pgsql_tmp.mgrepl_old' });
-pass('the old data is removed when the node is level with the cluster');
+my @unrelated = glob($c->node($new)->data_dir . '/pgsql_tmp.mgrepl_kept.*');
+is(scalar @unrelated, 1, 'the old data is kept, because it has a table that the cluster lacks');
+remove_tree(@unrelated);
 ok(!-e $c->node($new)->data_dir . '/pgsql_tmp.mgrepl_journal', 'no journal is left');
 ok(!-e $c->node($new)->data_dir . '/pgsql_tmp.mgrepl_staging', 'no copy is left');
 is($c->status(1, 'node_state'), 'SYNCED', 'the donor is SYNCED again');

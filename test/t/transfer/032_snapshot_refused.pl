@@ -186,7 +186,7 @@ $c->node($new)->start;
 MgCluster::wait_for('the program to run again', sub { -s "$dir/pid" });
 like($c->try($new, $join)->{err}, qr/NOTICE: .* is being replaced by a state transfer/, 'who tells it to join while it comes by itself hears that it does');
 like($c->try($new, $_)->{err}, qr/NOTICE: .* is being replaced by a state transfer/, "so does $_") for $join =~ s/\bjoin\(/rebuild(/r, 'SELECT mgrepl.rebuild()';
-$c->sql($new, 'DROP EXTENSION mgrepl; CHECKPOINT');	# its tables would make the joiner keep its old data
+$c->sql($new, 'SET mgrepl.replicate = off; DROP EXTENSION mgrepl; CHECKPOINT');	# its tables would make the joiner keep its old data
 chomp($pid = PostgreSQL::Test::Utils::slurp_file("$dir/pid"));
 $c->kill_node($new);
 MgCluster::wait_for('the program to end with the server', sub { !kill 0, $pid });

@@ -16,7 +16,7 @@ my $c = MgCluster->new(nodes => 1, calm => 1, conf => $MgCluster::transfer_conf,
 
 # This method copies nothing until it is canceled.
 my $method = PostgreSQL::Test::Utils::tempdir() . '/waits';
-append_to_file($method, "#!/bin/sh\nexec sleep 600\n");
+append_to_file($method, "#!/bin/sh\nexec tail -f /dev/null\n");
 chmod 0755, $method;
 
 my $new  = $c->add_lone(conf => "mgrepl.sst_method = '$method'\n");
