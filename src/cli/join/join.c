@@ -146,15 +146,15 @@ sort_arguments(join_plan *p, const char *const *args)
 static int
 ask_member(join_plan *p, const char *address)
 {
-	int			code = join_member_connect(p, address) ? join_member_describe(p) : CLI_NO_SERVER;
+	int			code = join_member_connect(p, address) ? join_member_describe(p, p->member) :
+		CLI_NO_SERVER;
 
 	if (code != CLI_DONE)
 	{
 		PQfinish(p->member);
 		p->member = NULL;
-		return code;
 	}
-	return !p->invited || join_member_name_node(p) ? CLI_DONE : CLI_USAGE;
+	return code;
 }
 
 static bool
@@ -277,6 +277,8 @@ begin_copy(join_plan *p)
 		return CLI_REFUSED;
 	if ((code = find_member(p)) != CLI_DONE)
 		return code;
+	if (!join_member_choose_address(p))
+		return CLI_USAGE;
 	if (!check_rights(p))
 		return CLI_REFUSED;
 	if (p->place.is_open && cli_server_is_running(server) && open_main_database(p) &&
@@ -489,6 +491,28 @@ replace_data(join_plan *p, bool is_used_here)
 }
 
 /*
+ * A token's login ends when its node is SYNCED.  Such a node has the invitation in its own data, so
+ * it is asked first.  Reports no error.
+ */
+static bool
+ask_own_server(join_plan *p)
+{
+	const cli_server *server = &p->node.server;
+	char		buffer[CLI_PATH_MAX];
+	const char *database;
+	cli_refusal ignored;
+	bool		found;
+
+	if (is_closed(p) || !cli_server_is_running(server) || !cli_server_is_ready(server))
+		return false;
+	database = join_own_setting(server, "mgrepl.database", "postgres", buffer);
+	cli_capture_errors(&ignored);
+	found = join_session_open(p, database) && join_member_describe(p, p->own) == CLI_DONE;
+	cli_capture_errors(NULL);
+	return found;
+}
+
+/*
  * Only a restart installs new data, so the test for it is made while the server is stopped or has a
  * session open.
  */
@@ -496,7 +520,7 @@ static int
 join_existing_node(join_plan *p)
 {
 	const cli_server *server = &p->node.server;
-	int			code = ask_member(p, NULL);
+	int			code = ask_own_server(p) ? CLI_DONE : ask_member(p, NULL);
 	bool		is_used_here;
 
 	if (code != CLI_DONE)

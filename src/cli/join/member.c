@@ -100,19 +100,25 @@ join_member_connect(join_plan *p, const char *address)
 /* ---- the cluster ---- */
 
 int
-join_member_describe(join_plan *p)
+join_member_describe(join_plan *p, PGconn *conn)
 {
 	mg_login	login;
 
 	if (p->invited)
 		mg_token_login(&p->token, &login);
 	p->facts = p->invited ?
-		cli_query(p->member, invitation_sql, 1, (const char *const[]) {login.role}) :
-		cli_query(p->member, "SELECT '', '', '', " FACTS, 0, NULL);
+		cli_query(conn, invitation_sql, 1, (const char *const[]) {login.role}) :
+		cli_query(conn, "SELECT '', '', '', " FACTS, 0, NULL);
 	if (p->facts == NULL)
 		return CLI_NO_SERVER;
 	if (PQntuples(p->facts) == 1)
+	{
+		if (p->invited)
+			strlcpy(p->node.name, join_fact_of(p, JOIN_INVITED_NAME), sizeof(p->node.name));
 		return CLI_DONE;
+	}
+	PQclear(p->facts);
+	p->facts = NULL;
 	cli_error("the token has expired, was replaced, or is for an arbitrator");
 	cli_hint("Create a new one with mgreplctl invite on any member. An arbitrator uses "
 			 "mgreplctl keygen --token.");
@@ -140,9 +146,8 @@ choose_address(join_plan *p)
 }
 
 bool
-join_member_name_node(join_plan *p)
+join_member_choose_address(join_plan *p)
 {
-	strlcpy(p->node.name, join_fact_of(p, JOIN_INVITED_NAME), sizeof(p->node.name));
 	if (p->node.listen_address[0] != '\0' || choose_address(p))
 		return true;
 	cli_error("could not determine the address of this machine");
@@ -193,7 +198,7 @@ add_option(PQExpBuffer to, const char *keyword, const char *value)
 	appendPQExpBufferChar(to, ' ');
 }
 
-/* Is it neither a default of libpq, nor an option that the server chooses or that is added later? */
+/* Is it neither a default of libpq, nor an option that the server or the caller chooses? */
 static bool
 is_passed_on(const PQconninfoOption *option)
 {

@@ -11,11 +11,11 @@
 /* Opens p->member by the token, or else by --donor, or else at this SQL address. */
 extern bool join_member_connect(join_plan *p, const char *address);
 
-/* Sets p->facts, and returns an exit code. */
-extern int	join_member_describe(join_plan *p);
+/* Sets p->facts and a token's node name from a session on any member.  Returns an exit code. */
+extern int	join_member_describe(join_plan *p, PGconn *conn);
 
-/* Sets the node's name and the default of its listen address, which the token determines. */
-extern bool join_member_name_node(join_plan *p);
+/* Sets the node's listen address, unless it was specified. */
+extern bool join_member_choose_address(join_plan *p);
 
 /* Reads a setting of the member's server.  The result is NULL, or must be freed. */
 extern char *join_member_setting(const join_plan *p, const char *name);

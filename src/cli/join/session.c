@@ -171,11 +171,38 @@ print_notice(void *arg, const PGresult *notice)
 		cli_say("%s", message);
 }
 
+/* The role in the temporary line that an earlier run has left, to be freed; NULL without one. */
+static char *
+admitted_role(const cli_server *server)
+{
+	char		path[CLI_PATH_MAX];
+	char	   *text = cli_read_file(join_own_setting(server, "hba_file", "", path));
+	char	   *end = text != NULL ? strstr(text, MG_JOIN_LOGIN_MARK) : NULL;
+	char	   *role = NULL;
+
+	if (end != NULL)
+	{
+		const char *line;
+		const char *first;
+		const char *last;
+
+		*end = '\0';
+		line = strrchr(text, '\n') != NULL ? strrchr(text, '\n') : text;
+		first = strchr(line, '"');
+		last = strrchr(line, '"');
+		if (first != NULL && last != NULL && first < last)
+			role = pnstrdup(first + 1, (size_t) (last - first - 1));
+	}
+	free(text);
+	return role;
+}
+
 /* A former member has no temporary lines, so the default role and --username are tried too. */
 static PGconn *
 log_in(const join_plan *p, const char *database)
 {
-	const char *users[] = {p->facts != NULL ? join_fact_of(p, JOIN_SUPERUSER) : "postgres", NULL,
+	char	   *admitted = p->facts == NULL ? admitted_role(&p->node.server) : NULL;
+	const char *users[] = {p->facts != NULL ? join_fact_of(p, JOIN_SUPERUSER) : admitted, NULL,
 	p->target.user};
 	size_t		n = p->place.is_open ? 1 : p->target.user == NULL ? 2 : 3;
 	char	   *conninfo = mg_conninfo((const char *const[]) {"dbname", database,
@@ -187,6 +214,7 @@ log_in(const join_plan *p, const char *database)
 								  &(cli_target) {.conninfo = conninfo,.user = users[i],
 								  .application = p->target.application,.quiet = i + 1 < n});
 	free(conninfo);
+	free(admitted);
 	return conn;
 }
 

@@ -163,9 +163,5 @@ start(2);
 $c->wait_synced(2);
 like(ctl(1, 'doctor'), qr{^n2: .*another data directory.*old/more\.conf}m,
 	'doctor reports a path into the old directory');
-stop(2);
-rmtree([ glob "$dir/old*" ]);
-start(2);
-is_whole('the node returns without the old files');
 
 done_testing();

@@ -99,6 +99,14 @@ is(slurp_file(data('b') . "/$_"), slurp_file(data('a') . "/$_"), "... and the do
   for qw(pg_hba.conf pg_ident.conf readers.conf);
 is(join(' ', glob data('b') . '/pgsql_tmp.mgrepl_kept*'), '', '... and keeps no old data');
 
+# A command that was killed at its end has left its lines, and the token's login is gone by now.
+MgCluster::wait_for('the login to end',
+	sub { sql('a', q{SELECT count(*) FROM pg_roles WHERE rolname ^@ 'mgrepl_join_'}) eq '0' });
+append_to_file(data('b') . '/pg_hba.conf',
+	qq{local all "the boss" peer # until mgreplctl join has finished\n});
+ends([@mapped], 0, qr/^node "b" is SYNCED/, 'a repeated command finds the node SYNCED');
+unlike(slurp_file(data('b') . '/pg_hba.conf'), qr/until mgreplctl/, '... and removes its lines');
+
 # ---- a dump, as for a later major version, and no start ----
 append_to_file("$dir/token", token('c'));
 ends([ 'join', "--token=$dir/token", options('c'), qw(--set=mgrepl.sst_method=dump -- --no-sync) ],
