@@ -113,6 +113,7 @@ sub unexpected
 
 	find({ no_chdir => 1, wanted => sub {
 				$File::Find::prune = 1 if -e "$_/PG_VERSION" && !-e "$_/global";    # a database's files
+				$File::Find::prune = 1 if /pgsql_tmp[.]mgrepl_(?:old|staging)/;      # a donor's, and short-lived
 				push @files, $_ if /[.]log$/ && -f && -r;
 			} }, $directory);
 	for my $file (sort @files)
