@@ -21,6 +21,9 @@
 #define UNUSED_DIR	"pgsql_tmp.mgrepl_unused"
 #define NEW_DIR		"pgsql_tmp.mgrepl_new"
 
+/* This file exists while a state transfer is unfinished; see pg/sst/swap.h. */
+#define JOURNAL_FILE	"pgsql_tmp.mgrepl_journal"
+
 static bool
 keep_version(void *arg, char *line)
 {
@@ -314,7 +317,11 @@ stop_server(cli_server *server)
 	return good;
 }
 
-/* A server that stops with a complete copy installs it, so the test for data follows the stop. */
+/*
+ * A server that stops with a complete copy installs it, so the test for data follows the stop.
+ * After a crash, only the server knows which directories its copy has filled.  It empties them when
+ * it starts.
+ */
 bool
 cli_place_clear(cli_place *p)
 {
@@ -322,6 +329,8 @@ cli_place_clear(cli_place *p)
 
 	if (!p->is_open)
 		return true;
+	if (!cli_server_is_running(p->server) && cli_server_has_file(p->server, JOURNAL_FILE))
+		(void) cli_server_start(p->server);
 	if (!stop_server(p->server) ||
 		(cli_server_has_file(p->server, "global") && !cli_place_is_unfinished(p->server)))
 		return false;
