@@ -2,10 +2,11 @@
  * pg/hooks/libraries.c - see libraries.h.
  *
  * C code can allocate sequence values without the replaced built-in function, and delete rows
- * without firing triggers.  pg_cron does both for its jobs.
+ * without firing triggers.  pg_cron does both for its jobs.  C code can also read a custom setting,
+ * which DDL must then send to the other nodes.
  *
  * No hook reports that a session has loaded a library, so the server's own call of dlopen() is
- * redirected, too.  Only the sequence functions are redirected in such a library.
+ * redirected, too.  Only common_calls are redirected in such a library.
  */
 #include "postgres.h"
 
@@ -18,6 +19,7 @@
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/varlena.h"
@@ -27,6 +29,7 @@
 #include "pg/nontable/sequence.h"
 #include "pg/patch/library_calls.h"
 #include "pg/util/run_as.h"
+#include "pg/writeset/custom_settings.h"
 
 /* The result of mgrepl_libraries_loaded_later() */
 static int	n_loaded_later = 0;
@@ -66,7 +69,28 @@ nextval_by_name(PG_FUNCTION_ARGS)
 	return Int64GetDatum(mgrepl_sequence_draw(RangeVarGetRelid(name, NoLock, false), true));
 }
 
-static const MgRedirection sequence_calls[] = {
+/* Replaces GetConfigOption(). */
+static const char *
+read_option(const char *name, bool missing_ok, bool restrict_privileged)
+{
+	mgrepl_custom_settings_note_read(name);
+	return GetConfigOption(name, missing_ok, restrict_privileged);
+}
+
+/* Replaces GetConfigOptionByName(). */
+static char *
+read_option_by_name(const char *name, const char **canonical_name, bool missing_ok)
+{
+	mgrepl_custom_settings_note_read(name);
+	return GetConfigOptionByName(name, canonical_name, missing_ok);
+}
+
+/* The calls that are redirected in every library */
+static const MgRedirection common_calls[] = {
+	{(pg_funcptr_t) GetConfigOption, (pg_funcptr_t) read_option},
+	{(pg_funcptr_t) GetConfigOptionByName, (pg_funcptr_t) read_option_by_name},
+	{(pg_funcptr_t) show_config_by_name, (pg_funcptr_t) mgrepl_custom_settings_read},
+	{(pg_funcptr_t) show_config_by_name_missing_ok, (pg_funcptr_t) mgrepl_custom_settings_read},
 	{(pg_funcptr_t) nextval, (pg_funcptr_t) nextval_by_name},
 	{(pg_funcptr_t) nextval_oid, (pg_funcptr_t) mgrepl_sequence_nextval},
 	{(pg_funcptr_t) nextval_internal, (pg_funcptr_t) mgrepl_sequence_draw},
@@ -85,8 +109,8 @@ open_library(const char *path, int mode)
 
 	if (magic != NULL)
 	{
-		(void) mgrepl_library_calls_redirect_in((pg_funcptr_t) magic, sequence_calls,
-												lengthof(sequence_calls));
+		(void) mgrepl_library_calls_redirect_in((pg_funcptr_t) magic, common_calls,
+												lengthof(common_calls));
 		n_loaded_later++;
 	}
 	return library;
@@ -118,6 +142,6 @@ mgrepl_libraries_redirect(void)
 					 errdetail("Patch \"library_calls\" could not redirect its calls to the server."),
 					 errhint("Remove pg_cron from \"shared_preload_libraries\", or use another build.")));
 	mgrepl_library_calls_redirect(cron_calls, lengthof(cron_calls));
-	mgrepl_library_calls_redirect(sequence_calls, lengthof(sequence_calls));
+	mgrepl_library_calls_redirect(common_calls, lengthof(common_calls));
 	(void) mgrepl_library_calls_redirect_in((pg_funcptr_t) load_file, &loading, 1);
 }

@@ -52,6 +52,7 @@
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
 #include "pg/util/work_pool.h"
+#include "pg/writeset/custom_settings.h"
 
 #define TRANCHE "mgrepl"
 
@@ -107,6 +108,7 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(mgrepl_cancel_shmem_size());
 	RequestAddinShmemSpace(mgrepl_cron_shmem_size());
 	RequestAddinShmemSpace(mgrepl_entries_shmem_size());
+	RequestAddinShmemSpace(mgrepl_custom_settings_shmem_size());
 	RequestAddinShmemSpace(mgrepl_database_map_shmem_size());
 	RequestAddinShmemSpace(mgrepl_work_shmem_size());
 	RequestAddinShmemSpace(mgrepl_lock_slots_shmem_size());
@@ -286,6 +288,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_cancel_shmem_init();
 	mgrepl_cron_shmem_init();
 	mgrepl_entries_shmem_init();
+	mgrepl_custom_settings_shmem_init();
 	mgrepl_analyze_shmem_init();
 	mgrepl_common_extensions_shmem_init();
 	mgrepl_lock_slots_shmem_init();

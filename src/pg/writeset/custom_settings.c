@@ -5,9 +5,15 @@
  */
 #include "pg/writeset/custom_settings.h"
 
+#include "access/parallel.h"
+#include "common/hashfn.h"
+#include "miscadmin.h"
+#include "storage/proc.h"
+#include "storage/shmem.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
+#include "utils/inval.h"
 #include "utils/memutils.h"
 
 #include "pg/patch/builtins.h"
@@ -15,6 +21,8 @@
 
 /* A name of these characters has no dot and is unknown, so appliers skip it. */
 #define FILLER	'-'
+
+#define WORKER_WORDS	64
 
 typedef struct Blank
 {
@@ -33,7 +41,102 @@ typedef struct Scope
 	List	   *blanks;			/* in the order of the writeset */
 } Scope;
 
+/* The settings that one leader's parallel workers have read.  Equal hashes only send too much. */
+typedef struct WorkerReads
+{
+	pg_atomic_uint32 is_watched;	/* the leader counts reads */
+	pg_atomic_uint32 hashes[WORKER_WORDS];	/* a bit for the hash of each name */
+} WorkerReads;
+
 static Scope *innermost = NULL;
+
+/* The outermost scope that counts reads, or NULL */
+static const Scope *first_watcher = NULL;
+
+/* A setting was read since the caches were last reset, so a cached plan can contain its value. */
+static bool may_be_cached = false;
+
+static WorkerReads *worker_reads;	/* by the leader's proc number */
+
+/* ---- parallel workers ---- */
+
+Size
+mgrepl_custom_settings_shmem_size(void)
+{
+	return mul_size(MaxBackends, sizeof(WorkerReads));
+}
+
+void
+mgrepl_custom_settings_shmem_init(void)
+{
+	bool		found;
+
+	worker_reads = ShmemInitStruct("mgrepl custom settings", mgrepl_custom_settings_shmem_size(),
+								   &found);
+	for (int i = 0; !found && i < MaxBackends; i++)
+	{
+		pg_atomic_init_u32(&worker_reads[i].is_watched, 0);
+		for (int word = 0; word < WORKER_WORDS; word++)
+			pg_atomic_init_u32(&worker_reads[i].hashes[word], 0);
+	}
+}
+
+static WorkerReads *
+reads_of_workers(void)
+{
+	const PGPROC *leader = MyProc->lockGroupLeader != NULL ? MyProc->lockGroupLeader : MyProc;
+
+	return &worker_reads[leader - ProcGlobal->allProcs];
+}
+
+static bool
+is_watched_worker(void)
+{
+	return IsParallelWorker() && pg_atomic_read_u32(&reads_of_workers()->is_watched) != 0;
+}
+
+/* Returns the word that has the bit of this name, and sets *bit.  Case does not matter. */
+static pg_atomic_uint32 *
+find_bit(const char *name, uint32 *bit)
+{
+	uint32		hash = 0;
+
+	for (; *name != '\0'; name++)
+		hash = murmurhash32(hash ^ pg_ascii_tolower((unsigned char) *name));
+	*bit = (uint32) 1 << hash % 32;
+	return &reads_of_workers()->hashes[hash / 32 % WORKER_WORDS];
+}
+
+static void
+watch_workers(void)
+{
+	WorkerReads *reads = reads_of_workers();
+
+	for (int word = 0; word < WORKER_WORDS; word++)
+		pg_atomic_write_u32(&reads->hashes[word], 0);
+	pg_atomic_write_u32(&reads->is_watched, 1);
+}
+
+static void
+report_to_leader(const char *name)
+{
+	uint32		bit;
+	pg_atomic_uint32 *word = find_bit(name, &bit);
+
+	if ((pg_atomic_read_u32(word) & bit) == 0)
+		(void) pg_atomic_fetch_or_u32(word, bit);
+}
+
+static bool
+has_worker_read(const char *name)
+{
+	uint32		bit;
+	pg_atomic_uint32 *word = find_bit(name, &bit);
+
+	return (pg_atomic_read_u32(word) & bit) != 0;
+}
+
+/* ---- scopes ---- */
 
 void
 mgrepl_custom_settings_begin(void)
@@ -51,6 +154,11 @@ mgrepl_custom_settings_end(void)
 {
 	MemoryContext memory = innermost->memory;
 
+	if (innermost == first_watcher)
+	{
+		pg_atomic_write_u32(&reads_of_workers()->is_watched, 0);
+		first_watcher = NULL;
+	}
 	innermost = innermost->outer;
 	MemoryContextDelete(memory);
 }
@@ -78,13 +186,37 @@ void
 mgrepl_custom_settings_watch(void)
 {
 	innermost->watches = true;
+	if (first_watcher == NULL)
+	{
+		first_watcher = innermost;
+		watch_workers();
+	}
+
+	/* Plans and index expressions keep the results of immutable functions, which must run again. */
+	if (may_be_cached)
+	{
+		InvalidateSystemCaches();
+		may_be_cached = false;
+	}
+}
+
+/* Returns false if no read could change what is known. */
+static inline bool
+needs_reads(void)
+{
+	return !may_be_cached || first_watcher != NULL || is_watched_worker();
 }
 
 void
 mgrepl_custom_settings_note_read(const char *name)
 {
+	if (!needs_reads() || strchr(name, '.') == NULL || !is_placeholder(name))
+		return;
+	may_be_cached = true;
+	if (is_watched_worker())
+		report_to_leader(name);
 	for (Scope *scope = innermost; scope != NULL; scope = scope->outer)
-		if (scope->watches && !has_read(scope, name) && is_placeholder(name))
+		if (scope->watches && !has_read(scope, name))
 		{
 			MemoryContext caller = MemoryContextSwitchTo(scope->memory);
 
@@ -93,11 +225,16 @@ mgrepl_custom_settings_note_read(const char *name)
 		}
 }
 
-static Datum
-read_setting(PG_FUNCTION_ARGS)
+Datum
+mgrepl_custom_settings_read(PG_FUNCTION_ARGS)
 {
-	if (unlikely(innermost != NULL))
-		mgrepl_custom_settings_note_read(TextDatumGetCString(PG_GETARG_DATUM(0)));
+	if (needs_reads())
+	{
+		char	   *name = TextDatumGetCString(PG_GETARG_DATUM(0));
+
+		mgrepl_custom_settings_note_read(name);
+		pfree(name);
+	}
 	return PG_NARGS() == 1 ? show_config_by_name(fcinfo) : show_config_by_name_missing_ok(fcinfo);
 }
 
@@ -105,8 +242,8 @@ void
 mgrepl_custom_settings_install(void)
 {
 	static const MgReplacement replacements[] = {
-		{F_CURRENT_SETTING_TEXT, read_setting},
-		{F_CURRENT_SETTING_TEXT_BOOL, read_setting},
+		{F_CURRENT_SETTING_TEXT, mgrepl_custom_settings_read},
+		{F_CURRENT_SETTING_TEXT_BOOL, mgrepl_custom_settings_read},
 	};
 
 	mgrepl_builtins_replace(replacements, lengthof(replacements));
@@ -118,7 +255,7 @@ mgrepl_custom_settings_is_withheld(const char *name)
 	for (const Scope *scope = innermost; scope != NULL; scope = scope->outer)
 		if (has_read(scope, name))
 			return false;
-	return is_placeholder(name);
+	return is_placeholder(name) && !(first_watcher != NULL && has_worker_read(name));
 }
 
 /* ---- blanks ---- */

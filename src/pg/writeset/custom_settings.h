@@ -6,20 +6,24 @@
  * the same length.  If the statement then reads the setting, or loads a library that defines it,
  * the entry is filled in.  Appliers of all releases ignore a blank entry.
  *
- * current_setting() and SHOW count as reads, but not C code or a parallel worker.  Backends on the
- * origin call these functions.
+ * current_setting(), SHOW and the calls of other libraries (pg/hooks/libraries.c) count as reads,
+ * also in a parallel worker.  Only backends on the origin have scopes.
  */
 #ifndef MGREPL_WRITESET_CUSTOM_SETTINGS_H
 #define MGREPL_WRITESET_CUSTOM_SETTINGS_H
 
 #include "postgres.h"
 
+#include "fmgr.h"
 #include "nodes/pg_list.h"
 
 #include "core/buf.h"
 
 /* Call from _PG_init. */
 extern void mgrepl_custom_settings_install(void);
+
+extern Size mgrepl_custom_settings_shmem_size(void);
+extern void mgrepl_custom_settings_shmem_init(void);
 
 /*
  * Call around a statement, or around the steps of one.  Such scopes nest, and can span
@@ -28,11 +32,14 @@ extern void mgrepl_custom_settings_install(void);
 extern void mgrepl_custom_settings_begin(void);
 extern void mgrepl_custom_settings_end(void);
 
-/* Makes the innermost scope count reads, from now on. */
+/* Makes the innermost scope count reads, from now on.  This can reset the session's caches. */
 extern void mgrepl_custom_settings_watch(void);
 
 /* Notes a read of this setting in all scopes that count them. */
 extern void mgrepl_custom_settings_note_read(const char *name);
+
+/* Replaces both forms of current_setting(), and notes the read. */
+extern Datum mgrepl_custom_settings_read(PG_FUNCTION_ARGS);
 
 /* Would this setting be encoded as a blank now? */
 extern bool mgrepl_custom_settings_is_withheld(const char *name);

@@ -5,14 +5,42 @@ use warnings;
 
 use File::Find qw(find);
 use MgCluster;
-use PostgreSQL::Test::Utils qw(slurp_file);
+use PostgreSQL::Test::Utils qw(append_to_file run_command slurp_file system_or_bail);
 use Test::More;
+
+my $tmp = PostgreSQL::Test::Utils::tempdir();
+append_to_file("$tmp/tag.c", <<'C');
+#include "postgres.h"
+#include "fmgr.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+PG_MODULE_MAGIC;
+PG_FUNCTION_INFO_V1(tagged_in_c);
+Datum
+tagged_in_c(PG_FUNCTION_ARGS)
+{
+	const char *tag = GetConfigOption("app.tag", true, false);
+
+	PG_RETURN_TEXT_P(cstring_to_text(psprintf("%s%d", tag ? tag : "", PG_GETARG_INT32(0))));
+}
+C
+my @includes = map { '-I' . (run_command([ 'pg_config', "--$_" ]))[0] }
+  qw(includedir-server includedir);
+system_or_bail(qw(gcc -D_GNU_SOURCE -shared -fPIC), @includes, '-o', "$tmp/tag.so", "$tmp/tag.c");
 
 my $c = MgCluster->new(nodes => 2, calm => 1, setup => q{
 CREATE TABLE t (id int PRIMARY KEY);
 INSERT INTO t VALUES (1);
 CREATE FUNCTION tagged(int) RETURNS text IMMUTABLE LANGUAGE plpgsql
 	AS $$ BEGIN RETURN concat(current_setting('App.Tag', true), $1); END $$;
+CREATE FUNCTION tag() RETURNS text IMMUTABLE LANGUAGE plpgsql
+	AS $$ BEGIN RETURN current_setting('app.tag', true); END $$;
+CREATE FUNCTION folded(int) RETURNS text IMMUTABLE LANGUAGE plpgsql
+	AS 'BEGIN RETURN concat(public.tag(), $1); END';
+CREATE FUNCTION tags() RETURNS SETOF text STABLE LANGUAGE plpgsql
+	AS $$ BEGIN RETURN QUERY SELECT current_setting('app.tag', true); END $$;
+CREATE FUNCTION of_worker(int) RETURNS text IMMUTABLE LANGUAGE sql
+	AS 'SELECT concat(min(s), $1) FROM public.tags() s';
 CREATE FUNCTION shown() RETURNS text STABLE LANGUAGE plpgsql
 	AS 'DECLARE tag text; BEGIN SELECT volatile_shown() INTO tag; RETURN tag; END';
 CREATE FUNCTION volatile_shown() RETURNS text LANGUAGE plpgsql
@@ -48,6 +76,21 @@ for my $how ('', 'CONCURRENTLY')
 	run("CREATE UNIQUE INDEX $how by_tag ON t (tagged(id))");
 	is($c->sql(2, q{SET enable_seqscan = off; SELECT id FROM t WHERE tagged(id) = 'blue1'}), 1,
 		"CREATE INDEX $how builds the same entries");
+	run('DROP INDEX by_tag');
+}
+
+# ---- reads by C code, by an earlier plan and by a parallel worker ----
+
+$c->sql(1, "CREATE FUNCTION tagged_in_c(int) RETURNS text IMMUTABLE LANGUAGE c AS '$tmp/tag'");
+my $forces_worker = $c->major < 16 ? 'force_parallel_mode' : 'debug_parallel_query';
+for my $case ([ 'tagged_in_c(id)', '' ], [ 'folded(id)', 'SELECT folded(1)' ],
+	[ 'of_worker(id)', "SET $forces_worker = on" ])
+{
+	my ($key, $before) = @$case;
+
+	run("$before; CREATE INDEX CONCURRENTLY by_tag ON t ($key)");
+	is($c->sql(2, "SET enable_seqscan = off; SELECT id FROM t WHERE $key = 'blue1'"), 1,
+		"an index on $key gets the same entries");
 	run('DROP INDEX by_tag');
 }
 

@@ -481,9 +481,9 @@ build_everywhere(IndexName name)
 
 	/* A node can build its index in the last step, which therefore carries the same settings. */
 	mgrepl_custom_settings_begin();
-	mgrepl_custom_settings_watch();
 	PG_TRY();
 	{
+		mgrepl_custom_settings_watch();
 		error_context_stack = &hint;
 		build_and_wait(&name);
 		mgrepl_ddl_next_step(psprintf("REINDEX INDEX %s", quote_qualified_identifier(name.schema, name.index)));
