@@ -1,5 +1,5 @@
 # Runs the commands of the manual on separate networks: "mgreplctl init" from the README,
-# then "Add a running server" from docs/admin/cluster.md.  Only invited nodes can join.
+# then the joins of docs/start/sql-setup.md.  Only invited nodes can join.
 
 use strict;
 use warnings;
@@ -33,9 +33,12 @@ sub blocks
 
 # This test runs as the server's user; make test-systemd uses sudo.
 my ($init) = (blocks('../README.md', 'Set up a cluster'))[0] =~ /^sudo (mgreplctl init .*?) +#/;
-my @steps = blocks('admin/cluster.md', 'Add a running server');
-is(@steps, 3, 'running-server.md has its steps');
-my ($conf, $invite, $come) = @steps;
+my $sessions = join '', map { blocks('start/sql-setup.md', $_) } 'Load the library', 'Add the other nodes';
+my @settings = $sessions =~ /^([\w.]+ = '.*'\n)/mg;
+my @commands = $sessions =~ /^\w+\$ sudo -iu postgres (psql .*(?:CREATE EXTENSION|TOKEN_B).*\n)/mg;
+my ($invite) = $sessions =~ /"(SELECT mgrepl\.invite\('b'\))"/;
+is(@settings . ' and ' . @commands, '3 and 2', 'sql-setup.md has the settings and commands of a new node');
+my ($conf, $come) = (join('', @settings), join('', @commands));
 
 my %node;
 
@@ -93,8 +96,8 @@ sub joins
 	my ($name, $token) = @_;
 	my $r;
 	MgCluster::wait_for("$name to join", sub {
-		$r = typed($name, $come =~ s/mgrepl\d:\.\.\./$token/r =~ s/CREATE EXTENSION/$& IF NOT EXISTS/r
-			  =~ s/psql/psql -v ON_ERROR_STOP=1/r);
+		$r = typed($name, $come =~ s/TOKEN_B/$token/r =~ s/CREATE EXTENSION/$& IF NOT EXISTS/r
+			  =~ s/psql/psql -v ON_ERROR_STOP=1/gr);
 		return $r->{ok} || $r->{err} !~ /no member of a primary component answered/;
 	});
 	return $r;
@@ -155,7 +158,7 @@ for my $name (qw(a b c))
 
 # ---- who was not invited ----
 server('d', 4);
-my $r = typed('d', $come =~ s/mgrepl\d:\.\.\./'gcomm:\/\/' . $net->host(1) . ':5701'/er);
+my $r = typed('d', $come =~ s/TOKEN_B/'gcomm:\/\/' . $net->host(1) . ':5701'/er);
 like($r->{err}, qr/does not know the key of any other node.*mgrepl\.invite\(/s, 'one that was not invited is told what is missing');
 $r = joins('d', $token{c});
 like($r->{err}, qr/token is mistyped, used/, 'a token that was used lets nobody in');
