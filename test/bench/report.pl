@@ -222,7 +222,7 @@ my @tables = (
 		\&zones_ratio_row, figure => 'zones', reference => 'galera.*|standbys' ],
 	[   $full, 'load and clients | system | per second | 99th percentile (ms) | shares (%) | retries | backlog | stretch | machine busy (%)',
 		\&zones_system_row, figure => 'zones', system => 'galera.*|standbys|mgrepl', tps => '.+', part => '' ],
-	[   $full, 'load and clients | relative to release 1.6',
+	[   $full, 'load and clients | relative to the previous release',
 		\&zones_baseline_row, figure => 'zones|loopback', reference => 'mgrepl-baseline' ],
 	[   $full, 'load and clients | system | transactions | flushes | slow reads | CPU (µs)',
 		\&zones_cost_row, figure => 'zones|loopback', tps => '.+', part => '' ],
