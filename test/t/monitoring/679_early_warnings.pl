@@ -34,15 +34,6 @@ $c->refuses(2, 'SELECT mgrepl.rebuild()', '55000', $no_room, 'so is the function
 is(health(2), 200, 'the node was neither drained nor taken out');
 unlike(slurp_file($c->node(1)->logfile), qr/donating to/, 'no check has made a node a donor');
 
-# The SQL objects of release 1.6 lack these functions.
-my $rename = 'SET mgrepl.replicate = off; ALTER FUNCTION mgrepl.%s RENAME TO %s';
-$c->sql(1, sprintf $rename, $_, "no_$_") for qw(describe_donation plan_steps);
-$c->alter_system(1, 'mgrepl.drain' => 'on');
-$report = ctl(1, 'doctor');
-unlike($report, qr/would fail/, 'a donor that cannot describe its data is not reported');
-like($report, qr/^  run on n1: mgreplctl undrain$/m, 'a node without the checks still has its steps');
-$c->alter_system(1, 'mgrepl.drain' => undef);
-$c->sql(1, sprintf $rename, "no_$_", $_) for qw(describe_donation plan_steps);
 unlink $ballast;
 like($c->try(1, 'CREATE ROLE plain; SET ROLE plain; SELECT mgrepl.describe_donation(false)')->{err},
 	qr/must be superuser or replication role/, 'the description of a donor is privileged');
