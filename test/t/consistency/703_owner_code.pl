@@ -17,6 +17,7 @@ use Test::More;
 my %excused = (
 	(map { ("command $_" => 'connects to no server') } qw(keygen new-identity)),
 	'command playground' => 'creates only empty servers',
+	'function setting_scope' => 'reads only a table in the library',
 	'command add-group' => 'reads only catalogs, and calls add_group(), which is in test 704',
 	'command upgrade' => 'needs a second major version, and leaves the databases to pg_upgrade',
 	(map { ("function $_" => 'is in test 704') }
