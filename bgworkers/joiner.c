@@ -307,6 +307,7 @@ attempt(MgSst *sst, mg_trouble *trouble)
 			(errmsg("mgrepl: snapshot: copying from \"%s\" at %s method=%s bytes=%lld tablespaces=%d position=%s",
 					sst->donor.name, sst->donor.sql_address, mgrepl_prepared_method(), (long long) sst->data.all_bytes,
 					sst->data.n_tablespaces, sst->data.gtid)));
+	mgrepl_inherit_omit_notes();
 	mgrepl_transfer_set_stage(MG_TRANSFER_COPYING);
 	make_program(program, sst);
 	if (!run_program(program, sst, trouble) || !mgrepl_sst_verify(trouble) || !mg_donor_is_good(sst->conn, trouble))
@@ -354,6 +355,7 @@ attempt_dump(MgSst *sst, mg_trouble *trouble)
 		return false;
 	mgrepl_arrival_match_tls(sst->conn);
 	mgrepl_upgrade_begin();
+	mgrepl_inherit_omit_notes();
 	mgrepl_transfer_set_stage(MG_TRANSFER_COPYING);
 	make_program(program, sst);
 	if (!run_program(program, sst, trouble))

@@ -55,6 +55,9 @@ typedef struct Plan
 	List	   *notes;			/* a message for each setting that needs one */
 } Plan;
 
+/* True once no caller of mgrepl.join() waits for the notes of this process */
+static bool omits_notes = false;
+
 static bool
 is_auto_conf(const char *path)
 {
@@ -453,7 +456,7 @@ write_plan(const Plan *plan)
 static void
 save_notes(const List *notes)
 {
-	if (notes != NIL)
+	if (notes != NIL && !omits_notes)
 		mgrepl_config_write(NOTES_FILE, "", add_all(mgrepl_config_read(NOTES_FILE, LOG), notes));
 }
 
@@ -530,6 +533,12 @@ mgrepl_inherit_with_files(PGconn *donor, mg_trouble *trouble)
 		mgrepl_config_alter(item->name, item->value);
 	}
 	return true;
+}
+
+void
+mgrepl_inherit_omit_notes(void)
+{
+	omits_notes = true;
 }
 
 void

@@ -35,6 +35,12 @@ extern bool mgrepl_inherit_for_transfer(PGconn *donor, mg_trouble *trouble);
 extern bool mgrepl_inherit_with_files(PGconn *donor, mg_trouble *trouble);
 
 /*
+ * In the joiner, when a copy begins.  mgrepl.join() returns then, so the notices for a later donor
+ * would have no reader, and are not stored.
+ */
+extern void mgrepl_inherit_omit_notes(void);
+
+/*
  * Sends the client a notice for each value that was replaced, or that differs from the donor's,
  * if this or another process has inherited settings since the current statement began.
  */

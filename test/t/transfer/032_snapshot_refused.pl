@@ -24,7 +24,6 @@ my $new = $c->add_lone(conf => "logging_collector = on\n");
 my $data = $c->node($new)->data_dir;
 my $join = "SELECT mgrepl.join('gcomm://" . $c->address(1) . "')";
 
-# A table outside the main database would make the joiner keep its old data.
 $c->main->sql($new, q{CREATE TABLE mine (id int PRIMARY KEY); INSERT INTO mine VALUES (42)});
 my $uuid = $c->status(1, 'cluster_uuid');
 
@@ -168,6 +167,8 @@ $c->wait_sql($new, q{SELECT phase || ': ' || error FROM mgrepl.transfer_progress
 ok(MgCluster::has_ended($pid), 'leave() calls it off, and the program is ended');
 $c->wait_sql($new, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'OPEN');
 intact('a program that hangs');
+
+$c->main->sql($new, 'DROP TABLE mine');	# it would make the joiner keep its old data
 
 # killed while it hangs: the next start removes what it has left, and tries again by itself
 unlink "$dir/pid" or die $!;
