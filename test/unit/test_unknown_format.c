@@ -46,7 +46,9 @@ static void
 every_join_request_of_another_protocol_is_refused(void **state)
 {
 	world	   *w = three_members(seed_of_run() + 51100);
-	mg_frame_header header = {.flags = mg_release_flags(MG_RELEASE, MG_UPGRADE_ADMITS),.incarnation = 12345};
+	mg_frame_header header = {
+		.flags = mg_release_flags(MG_RELEASE, MG_UPGRADE_ADMITS),.incarnation = 12345
+	};
 	mg_buf		frame = {0};
 	size_t		mark;
 

@@ -111,8 +111,9 @@ make_conninfo(PGconn *conn, const cli_group_plan *plan, const mg_login *login,
 					   "port", PQgetvalue(row, 0, 1), "dbname", plan->database,
 					   "user", login->role, "password", login->password, NULL});
 	to[0] = '\0';
-	good = text != NULL && cli_append(to, CLI_TEXT_MAX, "%s%s", text,
-									  *PQgetvalue(row, 0, 2) == 't' ? " " MG_TLS_BOUND_OPTIONS : "");
+	good = text != NULL &&
+		cli_append(to, CLI_TEXT_MAX, "%s%s", text,
+				   *PQgetvalue(row, 0, 2) == 't' ? " " MG_TLS_BOUND_OPTIONS : "");
 	if (!good)
 		cli_error("could not build the group's connection string");
 	free(text);

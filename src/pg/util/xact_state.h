@@ -41,14 +41,14 @@ typedef struct MgXactState
 	/* ddl/reconcile/kept_rows.c */
 	struct MgKeptRows *kept_rows;	/* received for the next statement */
 
+	/* lock/strong_locks.c */
+	struct MgStrongLocks *strong_locks;
+
 	/* hooks/outside_writes.c */
 	bool		uses_dblink;	/* it has started an expression that calls dblink */
 
 	/* hooks/stored_xids.c */
 	bool		took_snapshot_apart;	/* it has called a function such as pg_snapshot_xmin() */
-
-	/* lock/strong_locks.c */
-	struct MgStrongLocks *strong_locks;
 
 	/* lock/serializable.c */
 	bool		serializable_refused;	/* for good, even if a savepoint caught the error */
