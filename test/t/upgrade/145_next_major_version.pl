@@ -125,6 +125,7 @@ END
 # ---- nodes of the later version join ----
 $c->{postgresql} = undef;
 my $join = invitation($c->add_place);
+MgLogs::expect(qr/state transfer failed: .* lacks CONNECT on database second/);
 $c->sql(1, 'REVOKE CONNECT ON DATABASE second FROM mgrepl_transfer');
 like(create(3, $join)->{err}, qr/lacks CONNECT on database second/, 'a missing privilege is named');
 ok(!-e $c->node(3)->data_dir . '/PG_VERSION', '... and no data is left');
