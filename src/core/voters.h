@@ -69,6 +69,13 @@ extern bool mg_resigns(const mg_node *node);
  */
 extern bool mg_is_indispensable(const mg_node *node);
 
+/*
+ * Returns the name of an absent member for which an inconsistency vote waits, and sets *seqno to
+ * that of the writeset; or NULL.  The name is valid until the next step.  Only the leader's answer
+ * decides the vote.  Input EXPEL ends the wait.
+ */
+extern const char *mg_node_vote_awaits(const mg_node *node, mg_seqno *seqno);
+
 /* Does "view" have this node as absent in its current generation? */
 extern bool mg_generation_is_over(const mg_node *node, const mg_view *view);
 

@@ -17,12 +17,15 @@
  * an outcome is wrong if more than half of the weight has certainly done
  * otherwise, so that a majority would have to leave.  After a change of members a
  * writeset may stand on one member.  An acknowledged confirmed writeset is never set
- * aside while a member has it.
+ * aside while a member has it.  No writeset is set aside while an absent voter has it, or while a
+ * present one has it after a member's restart.
  *
  * What later writesets have read of one that is set aside is not there: nobody
  * who set it aside can apply these, and in the end each must be set aside, too.
  */
 #include "sim/sim.h"
+
+#include "core/voters.h"
 
 #include <stdlib.h>
 
@@ -148,6 +151,8 @@ apply_tell(world *w, sim_host *h)
 	in.flags = (uint8_t) (h->store.stuck == 0 ? MG_FAILURE_NONE : 1 + h->store.stuck % MG_FAILURE_OTHER);
 	if (is_damaged(w, h))
 		in.flags = MG_FAILURE_DAMAGED;
+	if (in.seqno != 0 && in.seqno <= w->n_history)
+		w->history[in.seqno].reported |= UINT32_C(1) << h->index;
 	host_feed(w, h, &in);
 	follow_core(w, h);
 }
@@ -363,6 +368,52 @@ is_sent_away(const world *w, mg_seqno at, mg_member_id id)
 	return false;
 }
 
+/* Has a view after that seqno named a new generation of a data member? */
+static bool
+restarted_since(const world *w, mg_seqno seqno)
+{
+	for (mg_seqno s = seqno; s <= w->n_history; s++)
+	{
+		const mg_view *view = w->history[s].e.view;
+		int			m = view != NULL ? mg_view_find(view, view->joined) : -1;
+
+		if (m >= 0 && view->left_how == MG_LEFT_RESTARTED && view->members[m].role == MG_ROLE_DATA)
+			return true;
+	}
+	return false;
+}
+
+/* Has a view after that seqno made this member absent? */
+static bool
+left_since(const world *w, mg_member_id id, mg_seqno seqno)
+{
+	for (mg_seqno s = seqno; s <= w->n_history; s++)
+		if (w->history[s].e.view != NULL && w->history[s].e.view->left == id)
+			return true;
+	return false;
+}
+
+/* The outcome at "at" skips a writeset.  No voter whose success would let it stand may have it. */
+static void
+oracle_skip(world *w, mg_seqno at, const mg_view *view, mg_seqno seqno)
+{
+	for (uint32_t m = 0; m < mg_view_size(view); m++)
+	{
+		const mg_member *member = &view->members[m];
+		int			i = world_host_of(w, member->address);
+		const sim_host *h = i >= 0 ? &w->hosts[i] : NULL;
+
+		if (h == NULL || h->identity != member->id || h->destroyed || member->weight == 0 ||
+			member->role != MG_ROLE_DATA || h->store.durable < seqno || h->store.differs ||
+			h->store.orphan || is_damaged(w, h) || apply_is_aside(&h->store, seqno) ||
+			(w->history[seqno].reported >> i & 1) != 0 || is_sent_away(w, at, member->id))
+			continue;
+		if (m < view->n ? restarted_since(w, seqno) : left_since(w, member->id, seqno))
+			sim_fail(w, "seqno %llu is set aside, although %s, which is %s, has applied it",
+					 (unsigned long long) seqno, h->name, m < view->n ? "present" : "absent");
+	}
+}
+
 /*
  * More than half of those that count must not have done otherwise.  Who counts:
  * the data members that do not differ already, nor by an earlier outcome, but not
@@ -376,9 +427,11 @@ oracle_outcome(world *w, mg_seqno at, const mg_outcome *o)
 	const mg_view *view = x->view_before != 0 ? w->history[x->view_before].e.view : NULL;
 	uint64_t	all = 0,
 				otherwise = 0;
-	bool		changed = view != NULL && view->members_id > o->seqno;
+	bool		changed = (view != NULL && view->members_id > o->seqno) || restarted_since(w, o->seqno);
 	const sim_trx *t = &w->trx[w->history[o->seqno].e.trx_id];
 
+	if (view != NULL && o->aside)
+		oracle_skip(w, at, view, o->seqno);
 	for (uint32_t m = 0; view != NULL && m < view->n; m++)
 	{
 		int			i = world_host_of(w, view->members[m].address);
@@ -388,6 +441,10 @@ oracle_outcome(world *w, mg_seqno at, const mg_outcome *o)
 
 		if (view->members[m].role != MG_ROLE_DATA)
 			continue;
+
+		/* The leader can hear a new generation before a view names it. */
+		if (h != NULL && (!h->running || mg_node_life(h->node) != view->members[m].life))
+			changed = true;
 		if (h == NULL || h->identity != view->members[m].id)
 		{
 			all += view->members[m].weight;
@@ -507,6 +564,25 @@ apply_right_data_is_away(const world *w)
 			return false;
 	}
 	return any_differs;
+}
+
+/* Does a vote wait for this host, as its leader reports?  The host must have been present then. */
+bool
+apply_vote_awaits(const world *w, const sim_host *away)
+{
+	const mg_view *view = w->history[w->last_view].e.view;
+	int			m = mg_view_find_voter_name(view, away->name);
+
+	for (int i = 0; i < w->n && m >= (int) view->n; i++)
+	{
+		const sim_host *h = &w->hosts[i];
+		mg_seqno	seqno;
+		const char *name = host_leads(h) ? mg_node_vote_awaits(h->node, &seqno) : NULL;
+
+		if (name != NULL && strcmp(name, away->name) == 0)
+			return left_since(w, view->members[m].id, seqno);
+	}
+	return false;
 }
 
 /* What was built on something that is set aside must have been set aside, too. */

@@ -461,7 +461,7 @@ history_add(world *w, sim_host *h, mg_seqno seqno, const sim_record *record, sim
 	x->passed = passed;
 	x->delivered_in = mg_node_epoch(h->node);
 	x->e = *e;
-	x->spoiled = x->spoiled_later = x->damaged = 0;
+	x->spoiled = x->spoiled_later = x->damaged = x->reported = 0;
 	x->decided = x->aside = x->broken = x->built_on = false;
 	e->view = NULL;
 	x->floor = x->e.h.floor > before->floor ? x->e.h.floor : before->floor;

@@ -966,6 +966,7 @@ static void
 majority_comes_back(world *w)
 {
 	int			missing = (int) rnd(w, w->n);
+	bool		writes;
 
 	/* What a lying arbitrator has said of a node with data stands until members with data know better, or it takes that back. */
 	if (w->hosts[missing].out || !check_may_miss(w, &w->hosts[missing]) ||
@@ -978,7 +979,10 @@ majority_comes_back(world *w)
 	TRACE(w, missing, "does not come back with the others");
 	forget_acked(w);
 	w->load = true;
-	if (!run_until(w, HEALED_US, survivors_write) && !apply_right_data_is_away(w) && !voters_lack_majority(w))
+	writes = run_until(w, HEALED_US, survivors_write);
+	if (!writes && apply_vote_awaits(w, &w->hosts[missing]))
+		w->sum.votes_awaited++;
+	else if (!writes && !apply_right_data_is_away(w) && !voters_lack_majority(w))
 	{
 		say_where_they_stand(w);
 		sim_stuck(w, "all but %s are back, and do not take writes within %lld s", w->hosts[missing].name, (long long) (HEALED_US / SECOND));
@@ -1059,7 +1063,7 @@ fault_run(world *w)
 		heal(w, -1);
 	else if ((w->kinds & BIT(FAULT_branch)) != 0 && percent(w, 50))
 		majority_is_given_up(w);
-	else if (voters_stop_and_start(w) || resume_scene(w))
+	else if (transfer_witness_scene(w) || voters_stop_and_start(w) || resume_scene(w))
 		heal(w, -1);
 	else if (percent(w, 50))
 		minority_fails(w);

@@ -63,7 +63,7 @@
 	X(locks_granted) X(locks_by_lease) X(locks_fenced) X(locks_busy) X(locks_expired) X(leases_revoked) X(holes) X(deadlocks) \
 	X(rows_chosen) X(rows_skipped) \
 	X(clean_changes) X(silences_survived) \
-	X(apply_failures) X(outcomes) X(set_aside) X(differ) \
+	X(apply_failures) X(outcomes) X(set_aside) X(differ) X(votes_awaited) X(witness_scenes) \
 	X(trials) X(trials_refused) X(trials_too_slow) X(trials_unanswered) X(trials_yielded) X(trials_lost) X(drafts_repeated) \
 	X(holds_released) X(holds_failed) X(holds_lapsed) X(doubts_ended) X(stood_after_change) \
 	X(log_pieces) X(bodies) X(read_pieces) X(upload_pieces) X(uploads_given_up) X(large) X(drafts) X(drafts_given_up) X(drafts_ahead) X(drafts_declined)
@@ -464,6 +464,7 @@ typedef struct sim_history
 	bool		passed;
 	uint32_t	spoiled;		/* hosts that cannot apply it */
 	uint32_t	damaged;		/* those of them whose files are damaged */
+	uint32_t	reported;		/* hosts that have told their core that they cannot apply it */
 	uint32_t	spoiled_later;	/* ... once they have restarted */
 	int64_t		spoiled_us;
 	mg_seqno	decided;		/* its outcome in the order, 0: none */
@@ -778,6 +779,7 @@ extern void apply_counts(world *w, sim_host *h);
 extern void apply_spoil(world *w, sim_history *x);
 extern void apply_history_outcome(world *w, mg_seqno at);
 extern bool apply_right_data_is_away(const world *w);
+extern bool apply_vote_awaits(const world *w, const sim_host *away);
 extern bool apply_is_clean(const world *w, const sim_host *h);
 extern void apply_check_end(world *w);
 
@@ -890,6 +892,7 @@ extern void transfer_begin(world *w, sim_host *h);	/* whoever the core offers gi
 extern void transfer_end_of(world *w, sim_host *h);	/* its process ends, and with it what it took part in */
 extern void transfer_take_copy(world *w, sim_host *h);
 extern void transfer_restore_copy(world *w, sim_host *h);
+extern bool transfer_witness_scene(world *w);	/* false if the scene does not apply */
 extern void transfer_free(sim_host *h);
 
 /* ---- check.c ---- */

@@ -149,13 +149,11 @@ transfer_wipe(world *w, sim_host *h)
 	h->store.empty = h->role == MG_ROLE_DATA;
 }
 
-void
-transfer_take_copy(world *w, sim_host *h)
+static void
+copy_disk(world *w, sim_host *h)
 {
 	sim_copy   *c = &h->copy;
 
-	if (h->running || !h->have_saved || h->log.damaged || h->log.n_bad > 0)
-		return;
 	TRACE(w, h->index, "a copy of the disk is taken at seqno %llu", (unsigned long long) h->store.committed);
 	log_copy(&c->log, &h->log);
 	c->saved = mg_realloc(c->saved, h->saved_len + 1);
@@ -168,6 +166,13 @@ transfer_take_copy(world *w, sim_host *h)
 	c->differs = h->store.differs;
 	c->there = true;
 	branch_disk(w, h, BRANCH_DISK_COPIED);
+}
+
+void
+transfer_take_copy(world *w, sim_host *h)
+{
+	if (!h->running && h->have_saved && !h->log.damaged && h->log.n_bad == 0)
+		copy_disk(w, h);
 }
 
 /* The newest view in the copy's log; the caller frees it. */
@@ -260,6 +265,60 @@ transfer_restore_copy(world *w, sim_host *h)
 	store_set(&h->store, c->rows, c->committed, c->epoch);
 	h->store.orphan = c->orphan;
 	h->store.differs = c->differs;
+}
+
+static bool
+fits_witness_scene(const world *w)
+{
+	const mg_view *view = w->history[w->last_view].e.view;
+
+	if (w->n != 3 || view->n != 3 || !view->keeps_votes || w->changes_rule ||
+		w->volatile_percent > 0 || w->ring_records > 0 || w->sum.flipped > 0)
+		return false;
+	for (uint32_t m = 0; m < view->n; m++)
+		if (view->members[m].role != MG_ROLE_DATA || view->members[m].weight != 1)
+			return false;
+	return mg_mix64(w->seed ^ UINT64_C(0x7769746e657373)) % 3 != 0;
+}
+
+/*
+ * Two of three hosts commit, and one of them is rolled back to a moment of its last generation,
+ * which its host cannot detect.  It starts beside the third, which lacks those commits too.  The
+ * witness runs, but is slow to answer.  A leader without the commits would fail the usual checks.
+ */
+bool
+transfer_witness_scene(world *w)
+{
+	sim_host   *witness = &w->hosts[mg_mix64(w->seed + 3) % 3];
+	sim_host   *victim = &w->hosts[(witness->index + 1) % 3];
+	sim_host   *lagging = &w->hosts[(witness->index + 2) % 3];
+
+	if (!fits_witness_scene(w))
+		return false;
+	w->sum.witness_scenes++;
+	w->lies = false;
+	w->cut[witness->index][lagging->index] = w->cut[lagging->index][witness->index] = true;
+	w->cut[victim->index][lagging->index] = w->cut[lagging->index][victim->index] = true;
+	fault_run_for(w, SECOND);
+	copy_disk(w, victim);
+	w->load = true;
+	fault_run_for(w, 4 * w->suspect_us);
+	w->load = false;
+	fault_run_for(w, SECOND);
+	if (witness->store.committed <= victim->copy.log.last)
+		return true;			/* nothing was committed, so a rollback would not show */
+
+	victim->gone = true;
+	host_crash(w, victim, CRASH_KILL, -1);
+	transfer_restore_copy(w, victim);
+	victim->log.damaged = false;
+	w->cut[victim->index][lagging->index] = w->cut[lagging->index][victim->index] = false;
+	fault_pause(w, witness, 0);
+	host_start(w, victim);
+	fault_run_for(w, w->suspect_us / 2);
+	fault_resume(w, witness->index, 0);
+	fault_run_for(w, 3 * w->suspect_us);
+	return true;
 }
 
 void

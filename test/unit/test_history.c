@@ -365,6 +365,40 @@ old_copies_yield_to_a_newer_snapshot_during_an_election(void **state)
 	world_free(w);
 }
 
+/*
+ * Nodes 0 and 1 commit without node 2, and node 1 is rolled back within its last generation.  It
+ * reaches node 2 at once, and node 0 a little later.
+ */
+static void
+a_rolled_back_disk_gives_no_vote_before_its_witness_answers(void **state)
+{
+	world	   *w = three_members(seed_of_run() + 14035);
+	mg_seqno	committed;
+	disk		before;
+
+	(void) state;
+	settle(w, 3);
+	take_copy(w, 1, &before);
+	w->h[2].cut = true;
+	write_past(w, 2, before.seqno + 20);
+	run(w, 4000, 0);
+	committed = w->h[0].committed;
+
+	w->h[0].cut = true;
+	w->h[2].cut = false;
+	roll_back(w, 1, &before);
+	w->n_agreed = committed;
+	run(w, 1400, 0);
+	assert_false(w->h[1].node->leading || w->h[2].node->leading);
+
+	w->h[0].cut = false;
+	run(w, 4000, 0);
+	assert_non_null(strstr(mg_node_identity_loss(w->h[1].node), "rolled back"));
+	assert_int_equal(mg_node_get_state(w->h[0].node), MG_STATE_SYNCED);
+	assert_true(w->h[2].committed >= committed);
+	world_free(w);
+}
+
 /* Nodes 1 and 2 hold the entries that node 0 holds.  Node 1 comes back by a snapshot, and is the last member. */
 static void
 data_that_differed_is_joined_by_snapshots_alone(void **state)
@@ -479,6 +513,7 @@ main(void)
 		cmocka_unit_test(a_joiner_from_before_the_rollback_is_refused),
 		cmocka_unit_test(a_member_with_a_newer_snapshot_reports_its_commits),
 		cmocka_unit_test(old_copies_yield_to_a_newer_snapshot_during_an_election),
+		cmocka_unit_test(a_rolled_back_disk_gives_no_vote_before_its_witness_answers),
 		cmocka_unit_test(a_member_from_before_the_rollback_follows_no_leader),
 		cmocka_unit_test(data_that_differed_is_joined_by_snapshots_alone),
 		cmocka_unit_test(a_bootstrap_that_voids_an_outcome_breaks_the_history),

@@ -218,6 +218,127 @@ half_of_the_votes_continues_without_a_stalled_member(void **state)
 	world_free(w);
 }
 
+/* Only node 0 applies a writeset of its own.  The others have not tried yet.  Returns its seqno. */
+static mg_seqno
+one_of_three_applies(world *w)
+{
+	mg_seqno	writeset;
+
+	settle(w, 3);
+	feed(w, 0, &(mg_input) {.type = MG_IN_QUORUM,.flags = MG_QUORUM_VOTERS});
+	run(w, 400, 0);
+	writeset = w->n_agreed + 1;
+	w->h[1].hangs = w->h[2].hangs = true;
+	submit_now(w, 0);
+	run(w, 400, 0);
+	assert_true(w->h[0].committed >= writeset);
+	return writeset;
+}
+
+static void
+the_others_fail(world *w, mg_seqno writeset)
+{
+	w->h[1].stuck = w->h[2].stuck = writeset;
+	w->h[1].hangs = w->h[2].hangs = false;
+}
+
+static void
+assert_vote_awaits_node_0(world *w, mg_seqno writeset)
+{
+	run(w, 16000, 0);
+	for (int i = 1; i < 3; i++)
+	{
+		mg_seqno	seqno = 0;
+
+		assert_int_equal(w->h[i].aside + w->h[i].stands, 0);
+		assert_string_equal(mg_node_vote_awaits(w->h[i].node, &seqno), "n0");
+		assert_int_equal(seqno, writeset);
+	}
+}
+
+static void
+the_vote_waits_for_an_absent_member(void **state)
+{
+	(void) state;
+	for (int is_evicted_first = 0; is_evicted_first < 2; is_evicted_first++)
+	{
+		world	   *w = three_members(seed_of_run());
+		mg_seqno	writeset = one_of_three_applies(w);
+
+		w->h[0].cut = true;
+		run(w, is_evicted_first ? 16000 : 2200, 0);
+		assert_int_equal(mg_node_view(w->h[1].node)->n_absent, is_evicted_first);
+		the_others_fail(w, writeset);
+		assert_vote_awaits_node_0(w, writeset);
+
+		restart(w, 1);
+		restart(w, 2);
+		assert_vote_awaits_node_0(w, writeset);
+
+		w->h[0].cut = false;
+		restart(w, 0);
+		run(w, 4000, 0);
+		assert_int_equal(w->h[0].stands, writeset);
+		assert_false(mg_node_differs(w->h[0].node));
+		world_free(w);
+	}
+}
+
+static void
+an_expulsion_ends_the_wait_of_a_vote(void **state)
+{
+	world	   *w = three_members(seed_of_run());
+	mg_seqno	writeset = one_of_three_applies(w);
+
+	(void) state;
+	feed(w, 0, &(mg_input) {.type = MG_IN_LEAVE,.up = true});	/* a clean stop */
+	run(w, 2000, 0);
+	w->h[0].cut = true;
+	the_others_fail(w, writeset);
+	assert_vote_awaits_node_0(w, writeset);
+	feed(w, 2, &(mg_input) {.type = MG_IN_EXPEL,.text = "n0"});
+	run(w, 2000, 0);
+	assert_int_equal(w->h[1].aside, writeset);
+	assert_int_equal(w->h[2].aside, writeset);
+	world_free(w);
+}
+
+static void
+a_member_that_left_before_a_writeset_is_not_awaited(void **state)
+{
+	world	   *w = three_members(seed_of_run());
+	mg_seqno	writeset;
+
+	(void) state;
+	settle(w, 3);
+	feed(w, 0, &(mg_input) {.type = MG_IN_QUORUM,.flags = MG_QUORUM_VOTERS});
+	run(w, 400, 0);
+	w->h[0].cut = true;
+	run(w, 16000, 0);
+	writeset = w->n_agreed + 1;
+	the_others_fail(w, writeset);
+	submit_now(w, 1);
+	run(w, 2000, 0);
+	assert_int_equal(w->h[2].aside, writeset);
+	world_free(w);
+}
+
+static void
+one_success_suffices_after_a_restart(void **state)
+{
+	world	   *w = three_members(seed_of_run());
+	mg_seqno	writeset = one_of_three_applies(w);
+
+	(void) state;
+	restart(w, 0);
+	run(w, 4000, 0);
+	assert_int_equal(mg_node_view(w->h[1].node)->members_id < writeset, true);
+	the_others_fail(w, writeset);
+	run(w, 2000, 0);
+	assert_int_equal(w->h[0].stands, writeset);
+	world_free(w);
+}
+
 int
 main(void)
 {
@@ -228,6 +349,10 @@ main(void)
 		cmocka_unit_test(half_of_the_votes_waits_for_a_returning_member),
 		cmocka_unit_test(half_of_the_votes_waits_for_a_first_acknowledgement),
 		cmocka_unit_test(half_of_the_votes_continues_without_a_stalled_member),
+		cmocka_unit_test(the_vote_waits_for_an_absent_member),
+		cmocka_unit_test(an_expulsion_ends_the_wait_of_a_vote),
+		cmocka_unit_test(a_member_that_left_before_a_writeset_is_not_awaited),
+		cmocka_unit_test(one_success_suffices_after_a_restart),
 	};
 
 	cmocka_set_test_filter(getenv("MG_TEST"));

@@ -133,7 +133,7 @@ view_install(mg_node *node, const mg_view *view)
 
 	MG_ASSERT(view->id == node->delivered);
 	cert_follows_view(node, view);
-	mg_missed_follow(node, view);
+	mg_outcome_follow_view(node, view);
 
 	/* On the way to its own view a joiner meets old ones: who was in them matters no more. */
 	if (view->id <= node->view.id)

@@ -555,6 +555,26 @@ turn(mg_node *node)
 }
 
 /*
+ * A member that has just started may be on a disk that was rolled back, and only a member that
+ * remembers its acknowledgements can tell (former.c).  That member does so instead of answering a
+ * request for votes.  Until all have answered, or count as silent, this node's vote could elect a
+ * leader that lacks commits, so it neither votes nor stands.
+ */
+static bool
+awaits_witness(const mg_node *node)
+{
+	for (int i = 0; node->resumed && i < node->n_peers; i++)
+	{
+		const mg_peer *p = &node->peers[i];
+
+		if (p->kind == MG_PEER_MEMBER && !p->has_answered &&
+			node->now_us - node->resumed_us < mg_suspect_us(node, p))
+			return true;
+	}
+	return false;
+}
+
+/*
  * The cluster can have gone on without a member that starts again, though this one
  * needs nobody's vote, or no more than it gets: by a forced bootstrap, of a restored
  * backup say.  Whoever knows of that says so when it is asked (branches.c, or NOT_MEMBER
@@ -569,7 +589,7 @@ hears_others_first(const mg_node *node)
 {
 	int64_t		since = node->now_us - node->resumed_us;
 
-	if (node->resumed && node->now_us < node->branches.held_until)
+	if (awaits_witness(node) || (node->resumed && node->now_us < node->branches.held_until))
 		return true;
 	if (!node->resumed || since >= 3 * node->config.suspect_us)
 		return false;
@@ -577,7 +597,7 @@ hears_others_first(const mg_node *node)
 	{
 		const mg_peer *p = &node->peers[i];
 
-		if (since < node->config.suspect_us && (p->kind == MG_PEER_SEED || (p->kind == MG_PEER_MEMBER && p->heard_us <= node->resumed_us)))
+		if (since < node->config.suspect_us && p->kind == MG_PEER_SEED)
 			return true;
 		if ((p->kind == MG_PEER_SEED || p->kind == MG_PEER_GONE) && p->promised > node->promised)
 			return true;
@@ -768,6 +788,8 @@ mg_on_vote_request(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r
 		 (kind != MG_VOTE_ASKING && epoch == node->promised && node->voted == fh->member));
 	if (granted && kind != MG_VOTE_HANDOVER && mg_leader_is_there(node) && node->leader != fh->member)
 		granted = false;
+	if (granted && kind != MG_VOTE_HANDOVER && awaits_witness(node))
+		granted = false;
 	if (granted && epoch == node->epoch && node->leader == fh->member)
 		return;					/* doubled on its way: it leads that epoch already */
 	if (granted && kind != MG_VOTE_ASKING)
@@ -809,6 +831,7 @@ mg_on_vote_reply(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r)
 	}
 	if (!is_own_life(node, fh, i, &known))
 		return;
+	p->has_answered = true;
 
 	/* Who takes this node for none answers with that, and with no vote. */
 	if (fh->member != 0 && fh->member == node->doubted_by)

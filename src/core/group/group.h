@@ -278,6 +278,7 @@ typedef struct mg_peer
 	int			release;		/* the release number in its last frame (core/release.h) */
 	mg_upgrade_stage stage;		/* its stage, if it is a member of this release; else ADMITS */
 	bool		knows_self;		/* it has data, and its newest view holds this node in a life that was its own */
+	bool		has_answered;	/* it has replied to a request for votes of this process */
 	uint32_t	reach;			/* so many entries are in its log, 0: not told */
 	uint32_t	told_life;		/* it has told its address itself in this life: only a view of a later one knows better */
 	uint32_t	sql_told_life;	/* the same for sql_address, which only its requests for votes tell */
@@ -365,10 +366,11 @@ typedef struct mg_reservation
 	uint64_t	renewal;		/* msgno of its last renewal, or 0 */
 } mg_reservation;
 
-/* A member with data that was taken out without having asked for it. */
+/* A member with data that was evicted or has become absent. */
 typedef struct mg_missed
 {
 	mg_seqno	at;				/* by this view, 0: none */
+	bool		has_asked;		/* it left at its own request */
 	char		name[MG_NAME_BYTES_MAX];	/* empty: the view before that one is not known */
 } mg_missed;
 
@@ -690,6 +692,7 @@ struct mg_node
 	mg_outcome	outcomes[MG_OUTCOMES_MAX];	/* delivered, the newest at n_outcomes - 1, modulo */
 	uint32_t	n_outcomes;
 	mg_missed	missed[MG_MEMBERS_MAX];	/* the last ones, whose nodes have not come back */
+	mg_seqno	last_restart;	/* the newest delivered view with a new generation of a data member */
 	mg_seqno	last_outcome;	/* the newest delivered entry of that kind */
 	mg_seqno	unsettled;		/* the first that the owner has not carried out is there or later, 0: none */
 	mg_seqno	ordered_outcome;	/* the last that has got a place, which it may have lost since */
@@ -1038,7 +1041,7 @@ extern void mg_deliver_outcome(mg_node *node, const mg_entry *e);
 extern void mg_decide_outcome(mg_node *node);
 extern bool mg_will_differ(const mg_node *node);
 extern void mg_is_out(mg_node *node);
-extern void mg_missed_follow(mg_node *node, const mg_view *view);
+extern void mg_outcome_follow_view(mg_node *node, const mg_view *view);
 extern void mg_missed_forget(mg_node *node, const char *name);
 extern bool mg_awaits_right_data(const mg_node *node);
 

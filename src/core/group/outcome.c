@@ -13,8 +13,13 @@
  *		applied by more than half			it stands: every member must apply it
  *		half and half, all known			it stands: its client may have been told so
  *
- * After a change of members, it stands if any member with weight has applied it.  The
- * majority on which its origin released the commit (hold.c) may have left since.
+ * After a change of members or a restart of one, it stands if any member with weight has applied
+ * it.  The majority on which a commit was released (hold.c) may have left since, or have lost
+ * the writeset in a crash.
+ *
+ * A writeset is not skipped while a voter that may have applied it is absent or silent.  The vote
+ * waits until that member returns, its node turns out to need a state transfer, or the operator
+ * removes its vote (docs/decisions/0154).
  *
  * Weight is that of the data members in the view that do not differ already.
  * A member that fails because its own files are damaged differs at once, so it has no vote.
@@ -196,24 +201,38 @@ mg_missed_forget(mg_node *node, const char *name)
 			node->missed[k].at = 0;
 }
 
-/* A view comes out of the order, and is not in force yet. */
-void
-mg_missed_follow(mg_node *node, const mg_view *view)
+static void
+note_missed(mg_node *node, const mg_view *view)
 {
-	int			m = mg_view_find(&node->view, view->left);
+	const mg_view *named_in = mg_view_is_absent(view, view->left) ? view : &node->view;
+	int			m = mg_view_find_voter(named_in, view->left);
+	bool		has_asked = view->left_how == MG_LEFT_GRACEFULLY;
 	mg_missed  *oldest = &node->missed[0];
 
-	MG_ASSERT(view->id == node->delivered);
-	for (uint32_t k = 0; k < view->n; k++)
-		if (view->members[k].weight > 0)
-			mg_missed_forget(node, view->members[k].name);	/* not before: a new member has no weight at first */
-	if (view->left == 0 || view->left_how == MG_LEFT_GRACEFULLY || (m >= 0 && node->view.members[m].role != MG_ROLE_DATA))
+	if ((has_asked && named_in != view) || (m >= 0 && named_in->members[m].role != MG_ROLE_DATA))
 		return;
 	for (int k = 1; k < MG_MEMBERS_MAX; k++)
 		if (node->missed[k].at < oldest->at)
 			oldest = &node->missed[k];
 	oldest->at = view->id;
-	snprintf(oldest->name, sizeof(oldest->name), "%s", m >= 0 ? node->view.members[m].name : "");
+	oldest->has_asked = has_asked;
+	snprintf(oldest->name, sizeof(oldest->name), "%s", m >= 0 ? named_in->members[m].name : "");
+}
+
+/* A view comes out of the order, and is not in force yet. */
+void
+mg_outcome_follow_view(mg_node *node, const mg_view *view)
+{
+	int			joined = mg_view_find(view, view->joined);
+
+	MG_ASSERT(view->id == node->delivered);
+	for (uint32_t k = 0; k < view->n; k++)
+		if (view->members[k].weight > 0)
+			mg_missed_forget(node, view->members[k].name);	/* not before: a new member has no weight at first */
+	if (view->left != 0)
+		note_missed(node, view);
+	if (view->left_how == MG_LEFT_RESTARTED && joined >= 0 && view->members[joined].role == MG_ROLE_DATA)
+		node->last_restart = view->id;
 }
 
 /* Is that node back as a member that is configured to have no weight?  It will never lead. */
@@ -243,7 +262,8 @@ mg_awaits_right_data(const mg_node *node)
 		if (node->latest.members[m].role == MG_ROLE_DATA)
 			return true;		/* an absent member needs this node's vote to return */
 	for (int k = 0; k < MG_MEMBERS_MAX; k++)
-		if (node->missed[k].at > node->committed && !is_back_without_weight(node, node->missed[k].name))
+		if (node->missed[k].at > node->committed && !node->missed[k].has_asked &&
+			!is_back_without_weight(node, node->missed[k].name))
 			return true;
 	return false;
 }
@@ -271,6 +291,21 @@ mg_members_changed_since(const mg_node *node, mg_seqno seqno)
 		if (node->view.members[m].role == MG_ROLE_DATA && !is_counted(node, &node->view.members[m]))
 			return true;
 	return node->view.members_id > seqno;
+}
+
+/* Has a data member restarted since that seqno?  The view that says so may not be ordered yet. */
+static bool
+member_restarted_since(const mg_node *node, mg_seqno seqno)
+{
+	for (uint32_t m = 0; m < node->view.n; m++)
+	{
+		const mg_member *member = &node->view.members[m];
+		int			i = mg_peer_of_member(node, member->id);
+
+		if (member->role == MG_ROLE_DATA && i >= 0 && node->peers[i].life > member->life)
+			return true;
+	}
+	return node->last_restart > seqno;
 }
 
 static what_it_did
@@ -349,7 +384,7 @@ judge(const mg_node *node, mg_outcome *o)
 		failed += w == HAS_FAILED ? member->weight : 0;
 	}
 	MG_ASSERT(applied + failed <= all);
-	if (mg_members_changed_since(node, o->seqno))
+	if (mg_members_changed_since(node, o->seqno) || member_restarted_since(node, o->seqno))
 	{
 		o->aside = applied == 0;
 		return applied > 0 || failed == all;
@@ -361,6 +396,54 @@ judge(const mg_node *node, mg_outcome *o)
 	else
 		return false;
 	return true;
+}
+
+/*
+ * Was this absent member still present at that seqno?  A node that votes against the writeset has
+ * not committed it, so it delivers all later views again after a restart.
+ */
+static bool
+left_after(const mg_node *node, const mg_member *member, mg_seqno seqno)
+{
+	for (int k = 0; k < MG_MEMBERS_MAX; k++)
+		if (node->missed[k].at > seqno && strcmp(node->missed[k].name, member->name) == 0)
+			return true;
+	return false;
+}
+
+/* Returns the position of a voter that is away and may have applied the writeset, or -1. */
+static int
+awaited_voter(const mg_node *node, mg_seqno seqno)
+{
+	for (int m = (int) mg_view_size(&node->view) - 1; m >= 0; m--)
+	{
+		const mg_member *member = &node->view.members[m];
+		int			i = mg_peer_of_member(node, member->id);
+
+		if (member->role != MG_ROLE_DATA || is_lost(node, member->id) ||
+			(i >= 0 && (node->peers[i].differs || node->peers[i].stuck == seqno)))
+			continue;
+		if (m >= (int) node->view.n ? left_after(node, member, seqno) :
+			!mg_member_is_heard(node, member->id) && mg_view_keeps_vote_of(&node->view, (uint32_t) m))
+			return m;
+	}
+	return -1;
+}
+
+const char *
+mg_node_vote_awaits(const mg_node *node, mg_seqno *seqno)
+{
+	mg_outcome	o = {0};
+	int			m;
+
+	if (node->self == 0 || !mg_active(node) || node->view.n_absent == 0)
+		return NULL;
+	o.seqno = disputed(node, &o.why);
+	if (o.seqno == 0 || o.seqno > node->delivered || !judge(node, &o) || !o.aside)
+		return NULL;
+	m = awaited_voter(node, o.seqno);
+	*seqno = o.seqno;
+	return m >= (int) node->view.n ? node->view.members[m].name : NULL;
 }
 
 /* Has a vote kept a later writeset?  The members that applied it have also applied this one. */
@@ -417,6 +500,8 @@ mg_decide_outcome(mg_node *node)
 	memset(&o, 0, sizeof(o));
 	o.seqno = disputed(node, &o.why);
 	if (o.seqno == 0 || o.seqno > node->delivered || !judge(node, &o))
+		return;
+	if (o.aside && awaited_voter(node, o.seqno) >= 0)
 		return;
 	for (uint32_t m = 0; m < node->view.n; m++)
 	{
