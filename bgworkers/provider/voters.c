@@ -2,17 +2,20 @@
  * bgworkers/provider/voters.c - see voters.h.
  *
  * With node keys, the cluster's admission list says who is expelled, so the vote of a member goes
- * whenever that member becomes absent.  Without keys there is no such list.  The session that runs
- * mgrepl.expel() then names the member in shared memory until its vote is gone.
+ * whenever that member becomes absent.  Without keys there is no such list, and it cannot change
+ * while an inconsistency vote waits.  The session that runs mgrepl.remove_vote() names the member
+ * in shared memory until its vote is gone.
  */
 #include "bgworkers/provider/voters.h"
 
 #include "bgworkers/provider/provider_int.h"
 #include "core/turn.h"
+#include "core/voters.h"
 #include "pg/admin/admission.h"
 #include "pg/condition/store.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
+#include "utils/builtins.h"
 
 #define EXPEL_US	200000		/* between two reads of the admission list */
 
@@ -33,6 +36,14 @@ is_requested(const char *name)
 	return found;
 }
 
+/* The admission list of a node that is catching up can be outdated. */
+static bool
+is_expelled(const char *name)
+{
+	return mg_state_is_synced(mg_node_get_state(mgrepl_me.node)) &&
+		!mgrepl_provider_has_key(name) && mgrepl_admission_is_expelled(name);
+}
+
 static void
 expel_absent(void)
 {
@@ -43,14 +54,34 @@ expel_absent(void)
 	for (uint32 m = view->n; m < mg_view_size(view); m++)
 	{
 		strlcpy(name, view->members[m].name, sizeof(name));
-		if (!is_requested(name) &&
-			(mgrepl_provider_has_key(name) || !mgrepl_admission_is_expelled(name)))
+		if (!is_requested(name) && !is_expelled(name))
 			continue;
 		in.text = name;
 		mgrepl_provider_step(&in);
 		mgrepl_me.replica.again = true;
 		return;					/* the core changes one member at a time */
 	}
+}
+
+static void
+report_waiting_vote(void)
+{
+	mg_seqno	seqno;
+	const char *name = mg_node_vote_awaits(mgrepl_me.node, &seqno);
+	char		detail[MG_REASON_BYTES_MAX] = "";
+	char		command[MG_REASON_BYTES_MAX] = "";
+
+	if (name != NULL)
+	{
+		char	   *literal = quote_literal_cstr(name);
+
+		snprintf(detail, sizeof(detail), "node \"%s\" may have committed writeset " UINT64_FORMAT
+				 ", which no present member can apply", name, (uint64) seqno);
+		snprintf(command, sizeof(command), "SELECT mgrepl.remove_vote(%s)", literal);
+		pfree(literal);
+	}
+	mgrepl_condition_set(MG_COND_VOTE_WAITS, name != NULL,
+						 (MgEvidence) {.detail = detail,.command = command});
 }
 
 void
@@ -68,10 +99,10 @@ mgrepl_voters_tend(void)
 	mgrepl_condition_set(MG_COND_NO_SPARE_VOTE, mg_node_lacks_spare_vote(mgrepl_me.node),
 						 (MgEvidence) {0});
 
-	/* The list of a node that is catching up can be outdated. */
-	if (mg_state_is_synced(mg_node_get_state(mgrepl_me.node)) && mgrepl_me.now >= voters.expel_at)
+	if (mgrepl_me.now >= voters.expel_at)
 	{
 		voters.expel_at = mgrepl_me.now + EXPEL_US;
+		report_waiting_vote();
 		expel_absent();
 	}
 }

@@ -25,5 +25,6 @@ CREATE FUNCTION mgrepl.remove_vote(name text) RETURNS void
 LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE
 AS 'MODULE_PATHNAME', 'mgrepl_remove_vote';
 REVOKE ALL ON FUNCTION mgrepl.remove_vote(text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION mgrepl.remove_vote(text) TO mgrepl_admin;
 COMMENT ON FUNCTION mgrepl.remove_vote(text) IS
-'internal: the part of mgrepl.expel() for a cluster without node keys';
+'removes the vote of an absent member, which keeps its key; works while commits are blocked';

@@ -354,7 +354,10 @@ make_step(const MgNodeFinding *item)
 		return NULL;
 	recognize(step);
 	step->stage = step->action == ACTION_OTHER ? STAGE_LOCAL : STAGE_RETURN;
-	if (step->action == ACTION_OTHER)
+	if (step->condition == MG_COND_VOTE_WAITS)
+		step->loss = "the cluster skips a writeset that the absent node may have committed; if "
+			"possible, start that node instead";
+	else if (step->action == ACTION_OTHER)
 		step->loss = loss_of_other(step->command);
 	else if (item->is_self)
 		plan_step_or_note_error(step);

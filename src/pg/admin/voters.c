@@ -109,6 +109,11 @@ mgrepl_remove_vote(PG_FUNCTION_ARGS)
 	char	   *name = text_to_cstring(PG_GETARG_TEXT_PP(0));
 
 	mgrepl_require_loaded();
+	if (!request_removal(name))
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_OBJECT),
+				 errmsg("no absent voter is named \"%s\"", name),
+				 errhint("List the voters with SELECT * FROM mgrepl.voters.")));
 	PG_ENSURE_ERROR_CLEANUP(withdraw_request, 0);
 	{
 		wait_for_removal(name);

@@ -638,6 +638,15 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.remedy = "Make all groups and query nodes available. The server log of that node has the "
 			"cause.",
 	},
+	[MG_COND_VOTE_WAITS] = {
+		.code = "vote_waits",
+		.scope = MG_SCOPE_OF_CLUSTER,
+		.finding = "an inconsistency vote waits for an absent member",
+		.consequence = "no member commits, because that node may have the only copy of a commit",
+		.clears = "when that node returns or loses its vote",
+		.remedy = "Start that node. If it is permanently lost, call mgrepl.remove_vote(), and the "
+			"cluster skips the writeset.",
+	},
 	[MG_COND_COPIES_DIFFER] = {
 		.code = "copies_differ",
 		.scope = MG_SCOPE_OF_CLUSTER,

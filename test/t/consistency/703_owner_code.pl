@@ -193,6 +193,7 @@ calls(undef, 'database_hash()', 'database_hash(true)', 'definitions()', 'large_o
 
 # These reach their checks, but have nothing to work on.
 calls(qr/no skipped writeset/, 'skipped_writeset_sql(1)');
+calls(qr/no absent voter/, "remove_vote('n2')");
 calls(qr/invalid|malformed/, "commit_status('none')", "readmit('n2', 'none')");
 calls(qr/cluster/, "close_for_restore('00000000-0000-0000-0000-000000000001')");
 
