@@ -11,6 +11,7 @@
 #include "bgworkers/provider/provider_int.h"
 #include "pg/identity/awaited.h"
 #include "pg/identity/last_view.h"
+#include "pg/isolation/isolation.h"
 #include "pg/node/order.h"
 #include "pg/node/survey.h"
 #include "pg/storage/flag_file.h"
@@ -270,6 +271,7 @@ mgrepl_provider_tend_resume(void)
 		r->voters = *view;
 		mgrepl_last_view_write(view);
 		mgrepl_flag_file_set(mgrepl_gcache_dir, LEFT_FILE, false);
+		mgrepl_isolation_note_member();
 	}
 	close_gaps(view);
 	mgrepl_awaited_tend(membership());

@@ -20,6 +20,7 @@
 #include "host/os/statefile.h"
 #include "pg/condition/new_node.h"
 #include "pg/identity/last_view.h"
+#include "pg/isolation/marker.h"
 #include "pg/lock/open_writers.h"
 #include "pg/node/donor.h"
 #include "pg/node/drain.h"
@@ -244,8 +245,8 @@ mgrepl_provider_watch_snapshot(void)
 }
 
 /*
- * They came with the donor's files, and name its slots at their publishers.  A worker here would
- * take rows away from the donor's, and DROP SUBSCRIPTION would drop the slot.
+ * They came with another server's files, and name its slots at their publishers.  A worker here
+ * would take rows away from that server's, and DROP SUBSCRIPTION would drop the slot.
  */
 static void
 disable_subscriptions(void)
@@ -264,7 +265,7 @@ disable_subscriptions(void)
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{
 		ereport(LOG,
-				(errmsg("mgrepl: subscription \"%s\" was copied from the donor and is disabled here, without a slot",
+				(errmsg("mgrepl: subscription \"%s\" was copied from another server and is disabled here, without a slot",
 						NameStr(((Form_pg_subscription) GETSTRUCT(tuple))->subname))));
 		mgrepl_catalog_update(catalog, &tuple->t_self,
 							  heap_modify_tuple_by_cols(tuple, RelationGetDescr(catalog), lengthof(columns), columns, values, nulls));
@@ -289,6 +290,8 @@ mgrepl_provider_after_replacement(void)
 	size_t		len;
 	mg_status	status;
 
+	if (mgrepl_isolation_kind() == MG_ISOLATION_COPY)
+		disable_subscriptions();
 	if (access(MG_JOINED_FILE, F_OK) == 0)
 	{
 		disable_subscriptions();

@@ -39,6 +39,8 @@
 #include "pg/hooks/heap.h"
 #include "pg/hooks/hooks.h"
 #include "pg/hooks/snapshot_ids.h"
+#include "pg/isolation/isolation.h"
+#include "pg/isolation/marker.h"
 #include "pg/lock/advisory_locks.h"
 #include "pg/lock/serializable.h"
 #include "pg/node/drain.h"
@@ -135,7 +137,9 @@ _PG_init(void)
 	mgrepl_served_define();
 	mgrepl_unlogged_define();
 	mgrepl_defaults_define();
+	mgrepl_isolation_define();
 	mgrepl_guc_define(mgrepl_guc_override);
+	mgrepl_isolation_install();
 	mgrepl_config_inherit_at_start();
 	mgrepl_names_share();
 	mgrepl_position_make_room();

@@ -36,6 +36,7 @@ const mg_setting_row mg_setting_table[] = {
 	{"mgrepl.listen_address", NODE, 0, NULL},
 	{"mgrepl.sql_address", NODE, 0, NULL},
 	{"mgrepl.cluster_address", NODE, 0, NULL},
+	{"mgrepl.isolation_allows", NODE, 0, NULL},
 	{"mgrepl.sst_donor", NODE, 0, NULL},
 	{"mgrepl.transfer_networks", NODE, 0, NULL},
 	{"mgrepl.weight", NODE, RESUMED, NULL},

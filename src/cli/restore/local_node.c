@@ -15,6 +15,7 @@
 #include "cli/restore/archive.h"
 #include "cli/restore/files.h"
 #include "cli/restore/gaps.h"
+#include "cli/restore/isolation.h"
 #include "cli/restore/recovery.h"
 #include "core/address.h"
 #include "host/net/credentials.h"
@@ -401,7 +402,8 @@ cli_local_node_release(const cli_restore *p, const cli_local_node *local)
 {
 	char	   *text = psprintf("%smgrepl.cluster_address = ''\n", local->auto_conf);
 	bool		good = request_timeline(p, local) && provide_key(p, local) &&
-		discard_log(p, local) && cli_files_write(&p->node.server, CONF_AUTO_FILE, text);
+		discard_log(p, local) && cli_files_write(&p->node.server, CONF_AUTO_FILE, text) &&
+		cli_isolation_end(&p->node.server);
 
 	free(text);
 	return good;

@@ -11,40 +11,18 @@
 
 #include "cli/restore/files.h"
 #include "cli/restore/gaps.h"
+#include "cli/restore/isolation.h"
 #include "host/os/clock.h"
 #include "sst/data_files.h"
 
 #define POLL_MS		50
 #define GTID_BYTES	128
 
-/* For a copy, --set can override all of these settings. */
-static const char *const isolation[][2] = {
-	{"archive_mode", "off"},
-	{"archive_command", ""},
-	{"archive_library", ""},
-	{"archive_cleanup_command", ""},
-	{"recovery_end_command", ""},
-	{"hot_standby", "off"},
-	{"synchronous_standby_names", ""},
-	{"max_logical_replication_workers", "0"},
-	{"cron.launch_active_jobs", "off"},
-	{"mgrepl.cluster_address", ""},
-	{"mgrepl.gcache_dir", "pgsql_tmp.mgrepl"},
-	{"mgrepl.notify_command", ""},
-	{"mgrepl.http_port", "0"},
-};
-
-/* A copy may run beside the node that was backed up, so it also needs its own files and ports. */
-static const char *const separation[][2] = {
+/* Defaults with which a copy can run beside its original, and this program can read its log */
+static const char *const copy_defaults[][2] = {
 	{"logging_collector", "off"},
-	{"log_destination", "stderr"},
-	{"log_directory", "log"},
 	{"listen_addresses", "localhost"},
 	{"port", "5499"},
-	{"mgrepl.key_file", ""},
-	{"mgrepl.peers_file", ""},
-	{"mgrepl.node_address", ""},
-	{"mgrepl.sql_address", ""},
 };
 
 static const char *const targets[] = {
@@ -112,17 +90,15 @@ set_target(cli_restore *p)
 	return good;
 }
 
-/* Debian's unit waits for the PID file that the cluster's own configuration names. */
 static bool
 separate_copy(cli_restore *p)
 {
 	cli_setup  *node = &p->node;
 
-	for (size_t i = 0; i < sizeof(separation) / sizeof(separation[0]); i++)
-		if (!cli_setup_default(node, separation[i][0], separation[i][1]))
+	for (size_t i = 0; i < sizeof(copy_defaults) / sizeof(copy_defaults[0]); i++)
+		if (!cli_setup_default(node, copy_defaults[i][0], copy_defaults[i][1]))
 			return false;
-	return cli_setup_default(node, "mgrepl.listen_address", node->listen_address) &&
-		(cli_server_is_debian(&node->server) || cli_setup_default(node, "external_pid_file", ""));
+	return cli_setup_default(node, "mgrepl.listen_address", node->listen_address);
 }
 
 bool
@@ -133,9 +109,10 @@ cli_recovery_plan(cli_restore *p)
 	if (!set_restore_command(p) || (!p->in_place && !separate_copy(p)))
 		return false;
 	good = set_target(p);
-	for (size_t i = 0; good && i < sizeof(isolation) / sizeof(isolation[0]); i++)
-		if (p->in_place || conf_get(&p->node.settings, isolation[i][0]) == NULL)
-			good = conf_set(&p->recovery, isolation[i][0], isolation[i][1]);
+
+	/* The first connection then shows that recovery has ended. */
+	if (good && (p->in_place || conf_get(&p->node.settings, "hot_standby") == NULL))
+		good = conf_set(&p->recovery, "hot_standby", "off");
 	if (!good)
 		cli_error("there are too many settings");
 	else if (conf_get(&p->recovery, "restore_command") == NULL)
@@ -150,7 +127,7 @@ cli_recovery_plan(cli_restore *p)
 bool
 cli_recovery_request(const cli_restore *p)
 {
-	return conf_write(p->node.server.pgdata, &p->recovery) &&
+	return conf_write(p->node.server.pgdata, &p->recovery) && cli_isolation_begin(p) &&
 		cli_files_write(&p->node.server, "recovery.signal", "");
 }
 

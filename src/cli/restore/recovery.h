@@ -1,9 +1,7 @@
 /*
  * cli/restore/recovery.h - recovers the files in the data directory, isolated from the cluster.
  *
- * A backup has the configuration of a live node.  Each setting through which the server could
- * change that node's archive, files, replication slots or cluster is overridden before the first
- * start.  Functions that return false or NULL have reported why.
+ * Functions that return false or NULL have reported why.
  */
 #ifndef MG_CLI_RESTORE_RECOVERY_H
 #define MG_CLI_RESTORE_RECOVERY_H
@@ -16,7 +14,7 @@ extern bool cli_recovery_plan(cli_restore *p);
 /* Is it restore_command, or a setting of the recovery target? */
 extern bool cli_recovery_is_setting(const char *name);
 
-/* Writes p->recovery and recovery.signal. */
+/* Writes p->recovery and recovery.signal, and isolates the server (isolation.h). */
 extern bool cli_recovery_request(const cli_restore *p);
 
 /*

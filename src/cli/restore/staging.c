@@ -2,12 +2,14 @@
  * cli/restore/staging.c - see staging.h.
  *
  * The catalogs are changed before the bootstrap, because a member applies the cluster's settings.
- * Most settings of the isolation stay in force.
+ * The library keeps this server isolated, but not a node that joins it later.  So the catalogs also
+ * lose the addresses of publishers and of foreign PostgreSQL servers.
  */
 #include "cli/restore/staging.h"
 
 #include "cli/identity.h"
 #include "cli/invite.h"
+#include "cli/restore/isolation.h"
 #include "cli/restore/password.h"
 #include "cli/restore/recovery.h"
 #include "cli/restore/sharding.h"
@@ -23,21 +25,14 @@
 
 /* From PostgreSQL 16 on, a subscription needs a password unless a superuser owns it. */
 static const char disconnect_sql[] =
-"SELECT format('ALTER SUBSCRIPTION %I %s', subname, change) FROM pg_subscription,"
-" unnest(ARRAY['DISABLE', 'SET (slot_name = NONE)',"
-"  'CONNECTION ''host=" NOWHERE " password=none''']) change"
+"SELECT format('ALTER SUBSCRIPTION %I CONNECTION ''host=" NOWHERE " password=none''', subname)"
+" FROM pg_subscription"
 " WHERE subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())"
 " UNION ALL SELECT format('ALTER SERVER %I OPTIONS (%s ADD host ''" NOWHERE "'')', srvname,"
 "  (SELECT string_agg(format('DROP %I,', option_name), '') FROM pg_options_to_table(srvoptions)"
 "   WHERE option_name IN ('host', 'hostaddr', 'port', 'service')))"
 " FROM pg_foreign_server s JOIN pg_foreign_data_wrapper w ON w.oid = s.srvfdw"
 " WHERE fdwname IN " LIBPQ_WRAPPERS;
-
-/* A restored query cluster contacts no node group until mgrepl.attach_group() is called. */
-static const char other_servers_sql[] =
-"SELECT string_agg(quote_ident(srvname), ', ' ORDER BY srvname)"
-" FROM pg_foreign_server s JOIN pg_foreign_data_wrapper w ON w.oid = s.srvfdw"
-" WHERE fdwname <> 'mgrepl_groups' AND fdwname NOT IN " LIBPQ_WRAPPERS;
 
 /* These statements change only this server, which is not a member yet. */
 static bool
@@ -53,13 +48,9 @@ static bool
 disconnect_database(PGconn *first, const char *database)
 {
 	PGconn	   *conn = cli_connect_database(first, database, "mgreplctl restore");
-	char		others[CLI_TEXT_MAX];
 	bool		good = conn != NULL && begin_local_changes(conn) &&
 		cli_execute_rows(conn, cli_query(conn, disconnect_sql, 0, NULL));
 
-	if (good && cli_value(conn, other_servers_sql, NULL, others, sizeof(others)))
-		cli_error("warning: these foreign servers of database \"%s\" are unchanged: %s", database,
-				  others);
 	PQfinish(conn);
 	return good;
 }
@@ -144,12 +135,12 @@ write_identity(cli_restore *p)
 	if (!node->named)
 		snprintf(node->name, sizeof(node->name), STAGING_NAME);
 	for (const conf_setting *s = p->recovery.list; s < p->recovery.list + p->recovery.n; s++)
-		if (cli_recovery_is_setting(s->name) ||
-			strcmp(s->name, "max_logical_replication_workers") == 0)
+		if (cli_recovery_is_setting(s->name))
 			good = good && conf_set(&node->settings, s->name, NULL);
 	return good && conf_set(&node->settings, "mgrepl.node_name", node->name) &&
 		cli_setup_default(node, "mgrepl.cluster_name", STAGING_NAME) &&
-		conf_write(node->server.pgdata, &node->settings) && cli_identity_request(&node->server);
+		conf_write(node->server.pgdata, &node->settings) && cli_identity_request(&node->server) &&
+		cli_isolation_keep_for_staging(&node->server);
 }
 
 /* The original's nodes lose their keys here, and the copy loses their transfer password. */
@@ -179,8 +170,8 @@ form_cluster(const cli_restore *p)
 		cli_recovery_bootstrap(p, conn, address) && replace_credentials(p, conn);
 	if (good)
 		cli_say("The server is running on port %s, as a separate cluster that accepts writes. It "
-				"does not archive, and runs no pg_cron job. Its subscriptions and foreign "
-				"PostgreSQL servers are disconnected.", PQport(conn));
+				"stays isolated: it does not archive, runs no pg_cron job or other extension's "
+				"worker, and uses no foreign server. Its subscriptions are disabled.", PQport(conn));
 	if (good)
 		cli_sharding_explain_restore(p, conn);
 	PQfinish(conn);

@@ -61,6 +61,8 @@
 #include "pg/hooks/transfer_role.h"
 #include "pg/hooks/unreplicated_writes.h"
 #include "pg/hooks/utility.h"
+#include "pg/isolation/isolation.h"
+#include "pg/isolation/wrappers.h"
 #include "pg/lock/cluster_locks.h"
 #include "pg/lock/lock_ahead.h"
 #include "pg/lock/lock_request.h"
@@ -130,6 +132,7 @@ on_shmem_request(void)
 		prev_shmem_request();
 	mgrepl_shmem_request();
 	mgrepl_libraries_redirect();	/* all preloaded libraries are loaded by now */
+	mgrepl_isolation_select_workers();
 }
 
 static void
@@ -578,6 +581,7 @@ on_needs_fmgr(Oid function)
 		mgrepl_builtins_is_replaced(function) ||
 		mgrepl_dump_needs_fmgr(function) ||
 		mgrepl_compare_stays_a_call(function) ||
+		mgrepl_isolation_needs_fmgr(function) ||
 		(prev_needs_fmgr != NULL && prev_needs_fmgr(function));
 }
 
@@ -587,6 +591,7 @@ on_fmgr(FmgrHookEventType event, FmgrInfo *function, Datum *arg)
 	mgrepl_ddl_constants_around_function(event, function);
 	mgrepl_compare_functions_redirect(event, function);
 	mgrepl_dump_around_function(event, function);
+	mgrepl_isolation_around_function(event, function);
 	if (prev_fmgr != NULL)
 		prev_fmgr(event, function, arg);
 }

@@ -3,7 +3,7 @@
  *
  * C code can allocate sequence values without the replaced built-in function, and delete rows
  * without firing triggers.  pg_cron does both for its jobs.  C code can also read a custom setting,
- * which DDL must then send to the other nodes.
+ * which DDL must then send to the other nodes, or start a worker in an isolated server.
  *
  * No hook reports that a session has loaded a library, so the server's own call of dlopen() is
  * redirected, too.  Only common_calls are redirected in such a library.
@@ -26,6 +26,7 @@
 
 #include "pg/capture/install.h"
 #include "pg/hooks/libraries.h"
+#include "pg/isolation/isolation.h"
 #include "pg/nontable/sequence.h"
 #include "pg/patch/library_calls.h"
 #include "pg/util/run_as.h"
@@ -98,6 +99,8 @@ static const MgRedirection common_calls[] = {
 	{(pg_funcptr_t) setval3_oid, (pg_funcptr_t) mgrepl_sequence_setval3},
 	{(pg_funcptr_t) currval_oid, (pg_funcptr_t) mgrepl_sequence_currval},
 	{(pg_funcptr_t) lastval, (pg_funcptr_t) mgrepl_sequence_lastval},
+	{(pg_funcptr_t) RegisterDynamicBackgroundWorker,
+	(pg_funcptr_t) mgrepl_isolation_register_worker},
 };
 
 /* Replaces dlopen() in the server, which then calls the library's _PG_init(). */

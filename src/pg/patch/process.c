@@ -8,6 +8,7 @@
 #include "access/parallel.h"
 #include "access/xact.h"
 #include "miscadmin.h"
+#include "postmaster/bgworker_internals.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
 #include "tcop/tcopprot.h"
@@ -97,4 +98,24 @@ mgrepl_process_force_termination(void)
 	if (waits != PG_WAIT_IO && waits != PG_WAIT_LWLOCK &&
 		TimestampDifferenceExceeds(pending_since, GetCurrentTimestamp(), FORCE_AFTER_MS))
 		mgrepl_process_release_interrupts();
+}
+
+/* The list is singly linked before PostgreSQL 18, and circular since.  This loop reads both. */
+void
+mgrepl_process_select_workers(bool (*may_run) (const BackgroundWorker *worker))
+{
+	void	   *node = BackgroundWorkerList.head.next;
+	bool		has_own = false;
+
+	while (node != NULL && node != &BackgroundWorkerList.head)
+	{
+		RegisteredBgWorker *entry =
+			(RegisteredBgWorker *) ((char *) node - offsetof(RegisteredBgWorker, rw_lnode));
+
+		has_own |= strcmp(entry->rw_worker.bgw_library_name, "mgrepl") == 0;
+		entry->rw_terminate = !may_run(&entry->rw_worker);
+		node = entry->rw_lnode.next;
+	}
+	if (!has_own)
+		elog(FATAL, "mgrepl: unexpected list of background workers");
 }

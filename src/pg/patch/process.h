@@ -13,6 +13,7 @@
 
 #include "datatype/timestamp.h"
 #include "libpq/libpq.h"
+#include "postmaster/bgworker.h"
 
 /*
  * Routes this backend's protocol messages through "methods" and returns the previous methods.
@@ -42,5 +43,11 @@ extern void mgrepl_process_release_interrupts(void);
 /* Sets the results of transaction_timestamp() and statement_timestamp(). */
 extern void mgrepl_process_set_timestamps(TimestampTz transaction_start,
 										  TimestampTz statement_start);
+
+/*
+ * Postmaster, after the last preloaded library: only the registered workers that may_run() accepts
+ * are started.  It is FATAL if the postmaster's list does not show mgrepl's own workers.
+ */
+extern void mgrepl_process_select_workers(bool (*may_run) (const BackgroundWorker *worker));
 
 #endif							/* MGREPL_PATCH_PROCESS_H */

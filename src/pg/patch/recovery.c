@@ -6,7 +6,9 @@
  */
 #include "postgres.h"
 
+#include "access/xlog_internal.h"
 #include "access/xlogrecovery.h"
+#include "commands/tablespace.h"
 #include "miscadmin.h"
 
 #include "pg/patch/patches.h"
@@ -57,4 +59,50 @@ mgrepl_recovery_on_message(const ErrorData *edata)
 	}
 	if (recovery.search_from != 0 && edata->funcname != NULL)
 		steer_search(edata->funcname);
+}
+
+/* ---- tablespaces ---- */
+
+static char *(*place_tablespace) (Oid tablespace, const char *path);
+
+static void
+redo_creation(XLogReaderState *reader, Oid tablespace, const char *path)
+{
+	DecodedXLogRecord *record = reader->record;
+	char	   *data = record->main_data;
+	uint32		len = record->main_data_len;
+	uint32		new_len = offsetof(xl_tblspc_create_rec, ts_path) + strlen(path) + 1;
+	xl_tblspc_create_rec *creation = palloc(new_len);
+
+	creation->ts_id = tablespace;
+	memcpy(creation->ts_path, path, strlen(path) + 1);
+	record->main_data = (char *) creation;
+	record->main_data_len = new_len;
+	tblspc_redo(reader);
+	record->main_data = data;
+	record->main_data_len = len;
+	pfree(creation);
+}
+
+/* An empty path means a directory in pg_tblspc. */
+static void
+redo_tablespace(XLogReaderState *reader)
+{
+	const xl_tblspc_create_rec *creation = (xl_tblspc_create_rec *) XLogRecGetData(reader);
+
+	if ((XLogRecGetInfo(reader) & ~XLR_INFO_MASK) == XLOG_TBLSPC_CREATE &&
+		creation->ts_path[0] != '\0')
+		redo_creation(reader, creation->ts_id,
+					  place_tablespace(creation->ts_id, creation->ts_path));
+	else
+		tblspc_redo(reader);
+}
+
+void
+mgrepl_recovery_place_tablespaces(char *(*place) (Oid tablespace, const char *path))
+{
+	if (RmgrTable[RM_TBLSPC_ID].rm_redo != tblspc_redo)
+		elog(FATAL, "mgrepl: unexpected redo function for tablespaces");
+	place_tablespace = place;
+	RmgrTable[RM_TBLSPC_ID].rm_redo = redo_tablespace;
 }

@@ -20,6 +20,12 @@ extern void mgrepl_recovery_watch(void (*callback) (void));
 /* From that callback: an archive recovery will end in the first unused timeline after this one. */
 extern void mgrepl_recovery_skip_timelines(TimeLineID last);
 
+/*
+ * From _PG_init: replay creates each tablespace in the existing directory that place() returns.
+ * This replaces the redo function in RmgrTable, and the record's data during its call.
+ */
+extern void mgrepl_recovery_place_tablespaces(char *(*place) (Oid tablespace, const char *path));
+
 /* From the emit_log hook, for every message, including those that are kept out of the log. */
 extern void mgrepl_recovery_on_message(const ErrorData *edata);
 

@@ -17,7 +17,12 @@ my @at_a = ('-h', sockets(), '-p', port('a'));
 my $original = 'host=' . sockets() . ' port=' . port('a');
 
 mkdir "$dir/archive" or BAIL_OUT("archive: $!");
-init('a', '--set=archive_mode=on', "--set=archive_command=cp %p $dir/archive/%f");
+mkdir "$dir/space" or BAIL_OUT("space: $!");
+
+# The worker of pg_prewarm stands for a scheduler of jobs.
+init('a', '--set=archive_mode=on', "--set=archive_command=cp %p $dir/archive/%f",
+	'--set=shared_preload_libraries=mgrepl,pg_prewarm', "--set=external_pid_file=$dir/a.pid",
+	"--set=recovery_end_command=touch $dir/touched");
 
 # As on Debian, the settings are in a file that a backup does not contain.
 append_to_file("$dir/outside.conf", "statement_timeout = '11min'\napp.motto = 'it''s a \\\\ b'\n");
@@ -31,7 +36,9 @@ must(qw(config set -d postgres), @at_a, qw(shared_buffers 20MB));
 sql('a', 'CREATE DATABASE other', '\c other', 'CREATE EXTENSION postgres_fdw',
 	"CREATE SERVER back FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '${\ sockets()}', port '${\ port('a')}', dbname 'postgres')",
 	'CREATE USER MAPPING FOR PUBLIC SERVER back', 'CREATE FOREIGN TABLE t (id int) SERVER back',
-	'CREATE FOREIGN DATA WRAPPER unknown', 'CREATE SERVER elsewhere FOREIGN DATA WRAPPER unknown',
+	'CREATE EXTENSION dblink', 'CREATE EXTENSION file_fdw',
+	'CREATE SERVER files FOREIGN DATA WRAPPER file_fdw',
+	"CREATE FOREIGN TABLE program (line text) SERVER files OPTIONS (program 'touch $dir/touched')",
 	'SET log_min_messages = error',
 	"CREATE SUBSCRIPTION feed CONNECTION '$original' PUBLICATION p WITH (connect = false)");
 is(sql('a', '\c other', $rows), 1, 'the foreign table of the original works');
@@ -42,11 +49,15 @@ sql('a', 'CREATE DATABASE "Closed one"', '\c "Closed one"', 'CREATE EXTENSION po
 sql('a', 'ALTER DATABASE "Closed one" ALLOW_CONNECTIONS false');
 must('join', invite('a', 'b'), options('b'), qw(-- --no-sync));
 sql('a', 'INSERT INTO t VALUES (2)');
+sql('a', 'SET mgrepl.replicate = off', "CREATE TABLESPACE late LOCATION '$dir/space'");
+my $pid = slurp_file("$dir/a.pid");
 
 ends([ qw(restore --staging), "--backup=$dir/backup", "--archive=$dir/archive", "--source=$original",
 		options('staging') ],
-	0, qr/separate cluster that accepts writes.*"other" are unchanged: elsewhere/s,
-	'restore --staging succeeds, and names the foreign servers that it cannot disconnect');
+	0, qr/separate cluster that accepts writes/, 'restore --staging succeeds');
+like(sql('staging', q{SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE spcname = 'late'}),
+	qr{^\Q${\ data('staging')}\E/}, 'a tablespace that is newer than the backup is inside the copy');
+is(slurp_file("$dir/a.pid"), $pid, "the original's PID file is unchanged");
 is(sql('staging', 'SHOW statement_timeout', 'SHOW app.motto'), "11min\nit's a \\ b",
 	'the copy has the settings from outside the data directory');
 
@@ -66,7 +77,23 @@ is(sql('staging', 'SELECT datname FROM pg_database WHERE NOT datallowconn ORDER 
 is(sql('staging', 'ALTER DATABASE "Closed one" ALLOW_CONNECTIONS true', '\c "Closed one"',
 		'SELECT srvoptions FROM pg_foreign_server'),
 	'{host=/nonexistent}', '... and whose foreign server has lost its address');
-like((try_sql('staging', '\c other', $rows))[1], qr/could not connect/, 'its foreign table leads nowhere');
+like((try_sql('staging', '\c other', $_))[1], qr/in an isolated copy.*mgrepl.isolation_allows/s,
+	"it refuses $_") for $rows, 'TABLE program', "SELECT dblink_connect('$original')";
+is(sql('staging', '\c other', q{SELECT is_updatable FROM information_schema.columns
+	WHERE table_name = 'program'}), 'NO', '... but describes its foreign tables');
+ok(!-e "$dir/touched", 'it has run no inherited command');
+
+# The worker writes this file when it ends.
+my $prewarmed = data('staging') . '/autoprewarm.blocks';
+ok(!-e $prewarmed, 'the worker of another extension has not run');
+sql('staging', 'ALTER SYSTEM SET mgrepl.isolation_allows = file_fdw, pg_prewarm',
+	'ALTER SYSTEM SET pg_prewarm.autoprewarm_interval = 1');
+stop('staging', 'fast');
+start('staging');
+MgCluster::wait_for('the allowed worker', sub { -e $prewarmed });
+MgCluster::wait_for('the copy', sub { (try_sql('staging', $rows))[0] });
+sql('staging', '\c other', 'TABLE program');
+ok(-e "$dir/touched", 'the operator can allow a library');
 is(sql('staging', q{SELECT string_agg(name, ' ') FROM mgrepl.known_keys()}), 'staging', "it knows no key of the original's");
 isnt(slurp_file(data('staging') . '/mgrepl.pgpass'), slurp_file(data('a') . '/mgrepl.pgpass'),
 	'it has its own transfer password');
@@ -75,6 +102,7 @@ isnt(sql('staging', 'SELECT system_identifier FROM pg_control_system()'),
 
 ends([ qw(restore --in-place), '--pgdata=' . data('staging'), "--backup=$dir/backup", "--archive=$dir/archive" ],
 	5, qr/belongs to another cluster/, 'a restore in place of the copy does not close the original');
+sql('staging', 'SET mgrepl.replicate = off', 'DROP TABLESPACE late');
 must('join', invite('staging', 'second'), options('second'), qw(-- --no-sync));
 is(sql('second', $rows), '1 2 3', 'a node can join the copy');
 
