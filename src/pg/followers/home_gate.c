@@ -169,11 +169,13 @@ check_start(void)
 				 errdetail("The position may belong to the WAL of another node."),
 				 errhint("If the slot was moved, clear the consumer's stored position.")));
 	if (home.is_elsewhere)
-		ereport(WARNING,
-				(errmsg("this database also has logical replication slots on node \"%s\"",
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this database also has logical replication slots on node \"%s\"",
 						home.node),
-				 errdetail("A consumer that changes nodes misses transactions."),
-				 errhint("Connect each consumer to only one node.")));
+				 errdetail("A consumer that changed nodes would miss transactions."),
+				 errhint("If the consumer of slot \"%s\" connects only to this node, set "
+						 "mgrepl.slot_home = off for its role.", name)));
 }
 
 static void

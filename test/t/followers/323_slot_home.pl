@@ -6,8 +6,6 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-MgLogs::expect(qr/also has logical replication slots/);
-
 my $c = MgCluster->new(nodes => 2, calm => 1, conf => "wal_level = logical\n", setup => q{
 	CREATE TABLE orders (id int PRIMARY KEY);
 	CREATE PUBLICATION orders FOR TABLE orders;
@@ -69,10 +67,12 @@ $subscriber->sql(1, 'SET client_min_messages = warning; DROP SUBSCRIPTION s');
 # Like a slot of an earlier release, this one has no label.
 $c->sql($other, 'SET mgrepl.slot_home = off; ' . create('old'));
 $c->sql($other, 'INSERT INTO orders VALUES (3)');
-IPC::Run::run([ qw(pg_recvlogical --start -n -f - -S old -d), hosts($other),
-	'-E', $c->sql($other, q{SELECT pg_create_restore_point('end')}) ], '>&', \my $received);
-like($received, qr/WARNING.*also has logical replication slots.*id\[integer\]:3/s,
-	'an existing slot on another node works, with a warning');
+my @receive = (qw(pg_recvlogical --start -n -f - -S old -E),
+	$c->sql($other, q{SELECT pg_create_restore_point('end')}), '-d');
+IPC::Run::run([ @receive, hosts($other) ], '>&', \my $refused);
+like($refused, qr/ERROR.*also has logical replication slots/, 'a slot on another node is refused');
+IPC::Run::run([ @receive, hosts($other) . ' options=-cmgrepl.slot_home=off' ], '>&', \my $received);
+like($received, qr/id\[integer\]:3/, 'unless its consumer declares that it stays there');
 like(walsender(hosts($other), 'CREATE_REPLICATION_SLOT new LOGICAL pgoutput', $slots),
 	qr/$elsewhere.*^1$/ms, 'but its walsenders create no further slot');
 
