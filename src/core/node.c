@@ -741,7 +741,7 @@ mg_node_takes_submissions(mg_node *node)
 bool
 mg_node_has_more(const mg_node *node)
 {
-	return node->more_to_deliver && !node->over;
+	return (node->more_to_deliver || mg_lock_leader_has_more(node)) && !node->over;
 }
 
 bool

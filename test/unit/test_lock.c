@@ -63,7 +63,11 @@ static void
 say(fixture *f, int member, mg_lock_op op)
 {
 	assert_true(mg_lock_table_take(f->table, member, &op));
-	mg_lock_table_run(f->table, true, true);
+	do
+	{
+		mg_lock_table_search(f->table);
+		mg_lock_table_run(f->table, true, true);
+	} while (mg_lock_table_has_more(f->table) || mg_lock_table_wants_search(f->table));
 }
 
 static void
@@ -484,6 +488,7 @@ any_operations_leave_the_table_consistent(void **state)
 		if (op.type == MG_LOCK_PROBED || op.type == MG_LOCK_OPENED)
 			op.tag = UINT64_MAX;
 		refused += !mg_lock_table_take(f->table, (int) test_random_below(MEMBERS), &op);
+		mg_lock_table_search(f->table);
 		mg_lock_table_run(f->table, test_random_chance(90), test_random_chance(90));
 	}
 	assert_in_range(refused, 1, 49999);

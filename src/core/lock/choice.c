@@ -43,15 +43,19 @@ find_committer(mg_lock_table *t, const mg_lock *candidate)
  * all of its sessions would get the same row, and all but one would have to ask again.
  */
 static int
-find_holder(const mg_lock_table *t, const mg_lock *candidate)
+find_holder(mg_lock_table *t, const mg_lock *candidate)
 {
 	const mg_lock_object *object = mg_lock_object_find(t, MG_LOCK_ROW, candidate->op.key);
 
 	MG_ASSERT(candidate->object == NULL);
-	for (const mg_lock *l = object != NULL ? object->first : NULL; l != NULL; l = l->next)
-		if (l->granted && l->locker != candidate->locker &&
-			mg_lock_modes_conflict(l->op.mode, candidate->op.mode))
-			return l->locker->member;
+	MG_FOR_EACH_CLASS(t, head, object)
+	{
+		if (!head->granted || !mg_lock_modes_conflict(head->op.mode, candidate->op.mode))
+			continue;
+		MG_FOR_EACH_IN_CLASS(t, holder, head)
+			if (holder->locker != candidate->locker)
+				return holder->locker->member;
+	}
 	return -1;
 }
 
@@ -92,7 +96,7 @@ find_best(mg_lock_table *t, mg_lock *const *candidates, uint32_t n)
 	return first_committed;
 }
 
-/* This spares a pass over the candidates for each change of the table. */
+/* This spares a pass over the candidates for each answer of a member. */
 static bool
 awaits_probes(mg_lock_table *t, mg_locker *locker)
 {
@@ -112,9 +116,10 @@ mg_choice_decide(mg_lock_table *t, mg_locker *locker)
 	uint32_t	first;
 
 	MG_ASSERT(locker->choice.is_open && locker->waits && n > 0);
-	if (!t->plain_open || t->members[locker->member].is_suspended || awaits_probes(t, locker))
+	if (awaits_probes(t, locker))
 		return false;
 	first = find_best(t, candidates, n);
+	t->steps += n;
 
 	/* Its keeper may turn out to hold that row, so the later ones are recalled along with it. */
 	if (first < n && !mg_keep_visit(t, candidates[first]))

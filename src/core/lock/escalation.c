@@ -38,8 +38,10 @@ mg_escalation_blocker(mg_lock_table *t, const mg_lock *lock, bool *is_refused)
 
 	MG_ASSERT(lock->object != NULL && !lock->granted);
 	*is_refused = false;
-	for (const mg_lock *other = mg_escalation_queue(t, lock); other != NULL; other = other->next)
+	MG_FOR_EACH_RIVAL(t, rival, lock)
 	{
+		const mg_lock *other = rival.lock;
+
 		if (!mg_escalation_is_blocked_by(t, lock, other))
 			continue;
 		blocker = other;

@@ -63,22 +63,33 @@ open_for_locker(mg_lock_table *t, const mg_locker *locker, const mg_cache_entry 
 	}
 }
 
-/* The holder of a row also holds its table, which spares a search of all locks. */
+/*
+ * The holder of a row also holds its table, which spares a search of all locks.  A failed count of
+ * those holders is not repeated for as many events as it took steps, so it costs each event one.
+ */
 bool
 mg_hole_open_all(mg_lock_table *t, const mg_cache_entry *scope, const mg_lock_op *op)
 {
 	const mg_lock_object *table = mg_lock_object_find(t, MG_LOCK_TABLE, op->table);
-	const mg_lock *first = table != NULL ? table->first : NULL;
+	mg_table_state *state = mg_table_state_of(t, op->table);
+	uint64_t	before = t->steps;
 	uint64_t	n_locks = 0;
 
 	MG_ASSERT(mg_scope_name(op, scope->level) == scope->name);
-	for (const mg_lock *l = first; l != NULL; l = l->next)
-		if (l->locker->member != scope->member)
-			n_locks += l->locker->n;
-	if (n_locks > MG_BATCH_LOCKS)
+	if (t->clock < state->crowded_until)
 		return false;
-	for (const mg_lock *l = first; l != NULL; l = l->next)
-		if (l->locker->member != scope->member)
+	MG_FOR_EACH_CLASS(t, head, table)
+		MG_FOR_EACH_IN_CLASS(t, l, head->locker->member != scope->member ? head : NULL)
+		{
+			n_locks += l->locker->n;
+			if (n_locks <= MG_BATCH_LOCKS)
+				continue;
+			state->crowded_until = t->clock + (t->steps - before);
+			return false;
+		}
+	t->steps += n_locks;
+	MG_FOR_EACH_CLASS(t, head, table)
+		MG_FOR_EACH_IN_CLASS(t, l, head->locker->member != scope->member ? head : NULL)
 			open_for_locker(t, l->locker, scope, op->mode);
 	return true;
 }

@@ -184,7 +184,7 @@ note_commits(mg_lock_table *t, mg_seqno *released, mg_seqno seqno)
 {
 	*released = mg_max_seqno(*released, seqno);
 	t->released_any = mg_max_seqno(t->released_any, seqno);
-	t->changed = true;
+	mg_wake_all(t, &t->on_answer);
 }
 
 void
@@ -281,7 +281,7 @@ keep(mg_lock_table *t, const mg_lock *lock, mg_cache_entry *entry, mg_cache_queu
 
 	if (entry->level == MG_SCOPE_ROW)
 	{
-		if (mg_lock_is_wanted(lock->object, entry->member, lock->op.mode))
+		if (mg_lock_is_wanted(t, lock->object, entry->member, lock->op.mode))
 			return false;
 		after = mg_lock_released_at(t, &lock->op);
 	}

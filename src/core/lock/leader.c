@@ -14,6 +14,9 @@
  *
  * The owner reads its clock before the frames.  A time that must not precede the arrival of a
  * message is therefore taken in a later round.
+ *
+ * The table limits its work in each round (table.h), so that heartbeats and commits never wait
+ * long.  While it is busy with a member, that member's operations wait in order, in a backlog.
  */
 #include "core/lock/leader.h"
 
@@ -25,11 +28,16 @@
 /* The owner can report a lost link before the member's last frames.  They get this long. */
 #define LAST_FRAMES_US	5000
 
+/* The pause after a search of the graph, for each of its steps.  It is far longer than a step. */
+#define SEARCH_PAUSE_US	1
+
 typedef struct session
 {
 	mg_member_id id;			/* 0: unused */
 	uint64_t	incarnation;
 	mg_lock_channel channel;
+	mg_lock_ops backlog;		/* received operations that have had to wait */
+	uint32_t	n_taken;		/* number of those that the table has taken since */
 	bool		known;			/* the table has all its fenced locks */
 	int64_t		awaited_until_us;	/* other locks wait this long for its first claims */
 	int64_t		unheard_us;		/* since then it is open although its member is not heard; or 0 */
@@ -52,6 +60,7 @@ struct mg_lock_leader
 	int64_t		fence_us;		/* the longest of any member */
 	mg_seqno	last_ddl;		/* no later writeset has a statement */
 	mg_lock_table *table;		/* NULL: dormant */
+	int64_t		search_us;		/* the earliest time for the next search of the graph */
 	session		sessions[MG_LOCK_MEMBERS];
 };
 
@@ -125,16 +134,31 @@ has_former_holder(const mg_node *node)
 	return false;
 }
 
+static void
+clear_backlog(session *s)
+{
+	mg_lock_ops_free(&s->backlog);
+	s->n_taken = 0;
+}
+
+static bool
+is_busy(const mg_node *node, const session *s)
+{
+	return mg_lock_table_is_busy(node->locks.leader->table, number_of(node, s));
+}
+
 /* Drops a member's locks.  Later grants cover the whole log, which may end with its commits. */
 static void
 close_session(mg_node *node, session *s, bool keep_fenced)
 {
 	mg_lock_table_drop(node->locks.leader->table, number_of(node, s), keep_fenced, node->ordered);
 	mg_lock_channel_reset(&s->channel, 0);
+	clear_backlog(s);
 	s->unheard_us = 0;
 	s->known = s->known && keep_fenced;
 }
 
+/* If the locks of the last session take several rounds to end, a later call opens this one. */
 static void
 open_session(mg_node *node, session *s, uint64_t incarnation)
 {
@@ -142,6 +166,8 @@ open_session(mg_node *node, session *s, uint64_t incarnation)
 
 	MG_ASSERT(s->channel.session == 0 && incarnation != 0);
 	close_session(node, s, false);
+	if (is_busy(node, s))
+		return;
 	if (s->incarnation == 0)
 		s->awaited_until_us = node->now_us + node->config.suspect_us;
 	else if (s->incarnation != incarnation)
@@ -205,7 +231,7 @@ tend_session(mg_node *node, session *s)
 			close_session(node, s, false);
 		else if (is_open && (!stays_open(node, s, process) || s->channel.overflown))
 			close_session(node, s, true);
-		if (s->channel.session == 0 && process != 0)
+		if (s->channel.session == 0 && process != 0 && !is_busy(node, s))
 			open_session(node, s, process);
 
 		/* A fenced lock that a crashed member received would block the others for a fence. */
@@ -233,7 +259,10 @@ mg_lock_leader_free(mg_node *node)
 	if (leader->table != NULL)
 		mg_lock_table_free(leader->table);
 	for (int i = 0; i < MG_LOCK_MEMBERS; i++)
+	{
 		mg_lock_channel_reset(&leader->sessions[i].channel, 0);
+		clear_backlog(&leader->sessions[i]);
+	}
 	mg_free(leader);
 	node->locks.leader = NULL;
 }
@@ -358,6 +387,33 @@ send_op(void *arg, int member, const mg_lock_op *op)
 	mg_lock_channel_put(&leader->sessions[member].channel, op);
 }
 
+/* Returns false if the member must not send this operation. */
+static bool
+take_op(mg_node *node, session *s, const mg_lock_op *op)
+{
+	s->known = s->known || op->type == MG_LOCK_SYNCED;
+	return mg_lock_table_take(node->locks.leader->table, number_of(node, s), op);
+}
+
+static void
+take_backlog(mg_node *node, session *s)
+{
+	while (s->n_taken < s->backlog.n && !is_busy(node, s))
+		if (!take_op(node, s, &s->backlog.at[s->n_taken++]))
+		{
+			s->channel.overflown = true;
+			s->n_taken = s->backlog.n;
+		}
+	if (s->n_taken > 0 && s->n_taken >= s->backlog.n / 2)
+	{
+		memmove(s->backlog.at, s->backlog.at + s->n_taken,
+				(s->backlog.n - s->n_taken) * sizeof(mg_lock_op));
+		mg_lock_ops_cut(&s->backlog, s->backlog.n - s->n_taken);
+		s->n_taken = 0;
+	}
+}
+
+/* Operations beyond a full backlog are not acknowledged, so the member sends them again. */
 void
 mg_lock_leader_receive(mg_node *node, mg_member_id from, mg_reader *r)
 {
@@ -377,12 +433,16 @@ mg_lock_leader_receive(mg_node *node, mg_member_id from, mg_reader *r)
 	if ((int64_t) h.lease_us > leader->fence_us)
 		leader->fence_us = (int64_t) h.lease_us;
 	mg_lock_channel_open(&s->channel, r, node->now_us);
-	while (mg_lock_channel_next(&s->channel, r, &op))
+	while (s->backlog.n - s->n_taken < MG_LOCK_QUEUE_MAX && mg_lock_channel_next(&s->channel, r, &op))
 	{
+		if (s->backlog.n > 0 || is_busy(node, s))
+		{
+			mg_lock_ops_add(&s->backlog, &op);
+			continue;
+		}
 		if (s->channel.received % MG_LOCK_PREFETCH_OPS == 0)
 			mg_lock_table_prefetch(leader->table, *r);
-		r->bad = !mg_lock_table_take(leader->table, number_of(node, s), &op);
-		s->known = s->known || op.type == MG_LOCK_SYNCED;
+		r->bad = !take_op(node, s, &op);
 	}
 	s->channel.overflown = s->channel.overflown || r->bad || h.overflown != 0;
 	if (s->known && h.time_us > s->ping_us && h.time_us > s->resigned_until_us)
@@ -462,6 +522,25 @@ delays_message(const mg_node *node, const session *s)
 		mg_lock_channel_can_wait(&s->channel);
 }
 
+static bool
+is_search_due(const mg_node *node)
+{
+	const struct mg_lock_leader *leader = node->locks.leader;
+
+	return mg_lock_table_wants_search(leader->table) && node->now_us >= leader->search_us;
+}
+
+static void
+search_graph(mg_node *node)
+{
+	struct mg_lock_leader *leader = node->locks.leader;
+	uint64_t	steps = mg_lock_table_steps(leader->table);
+
+	mg_lock_table_search(leader->table);
+	steps = mg_lock_table_steps(leader->table) - steps;
+	leader->search_us = node->now_us + (int64_t) steps * SEARCH_PAUSE_US;
+}
+
 void
 mg_lock_leader_round(mg_node *node, mg_buf *to_self)
 {
@@ -473,6 +552,7 @@ mg_lock_leader_round(mg_node *node, mg_buf *to_self)
 	MG_ASSERT(node->leading && leader->epoch == node->epoch);
 	for (session *s = leader->sessions; s < leader->sessions + MG_LOCK_MEMBERS; s++)
 	{
+		take_backlog(node, s);
 		if (s->id != 0)
 			tend_session(node, s);
 		if (s->id == 0 || s->known)
@@ -490,6 +570,8 @@ mg_lock_leader_round(mg_node *node, mg_buf *to_self)
 	confirm_leadership(node);
 	if (!opens_soon)
 		mg_lock_table_deny_fenced(leader->table);
+	if (is_search_due(node))
+		search_graph(node);
 	mg_lock_table_run(leader->table, plain_open, fenced_open);
 	if (mg_lock_table_has_waiters(leader->table))
 		mg_batch_note_contention(node);
@@ -498,6 +580,19 @@ mg_lock_leader_round(mg_node *node, mg_buf *to_self)
 			mg_lock_channel_is_due(&s->channel, node->now_us, mg_fence_heartbeat_us(node)) &&
 			!delays_message(node, s))
 			send_message(node, s, to_self);
+}
+
+bool
+mg_lock_leader_has_more(const mg_node *node)
+{
+	const struct mg_lock_leader *leader = node->locks.leader;
+
+	if (!is_current(node) || !mg_active(node) || leader->table == NULL)
+		return false;
+	for (int i = 0; i < MG_LOCK_MEMBERS; i++)
+		if (leader->sessions[i].backlog.n > 0)
+			return true;
+	return mg_lock_table_has_more(leader->table) || is_search_due(node);
 }
 
 /*
@@ -513,5 +608,8 @@ mg_lock_leader_wants_tick(const mg_node *node)
 		if ((leader->sessions[i].renews && leader->sessions[i].accepted_us == 0) ||
 			awaits_last_frames(node, &leader->sessions[i]))
 			return true;
+	if (leader != NULL && leader->table != NULL &&
+		(mg_lock_table_wants_search(leader->table) || mg_lock_leader_has_more(node)))
+		return true;
 	return leader != NULL && mg_lock_channel_has_unsent(&node->locks.channel);
 }

@@ -16,4 +16,7 @@ extern void mg_lock_leader_receive(mg_node *node, mg_member_id from, mg_reader *
 extern void mg_lock_leader_round(mg_node *node, mg_buf *to_self);
 extern bool mg_lock_leader_wants_tick(const mg_node *node);
 
+/* Has the last round left work that the next one should do at once? */
+extern bool mg_lock_leader_has_more(const mg_node *node);
+
 #endif							/* MG_CORE_LOCK_LEADER_H */

@@ -11,12 +11,13 @@
  */
 #include "core/lock/table_int.h"
 
+/* Returns the head of the first class of locks on the table, or NULL. */
 static const mg_lock *
 first_on_table(const mg_lock_table *t, uint64_t table)
 {
 	const mg_lock_object *object = mg_lock_object_find(t, MG_LOCK_TABLE, table);
 
-	return object != NULL ? object->first : NULL;
+	return object != NULL ? object->classes : NULL;
 }
 
 /* The keys of DDL are not rows, and neither is the key that stands for a whole table. */
@@ -28,14 +29,9 @@ is_row(const mg_lock *lock)
 
 /* Returns the locker's earliest lock on the table, which outlasts its rows there; or NULL. */
 static mg_lock *
-find_table_lock(const mg_lock_table *t, const mg_locker *locker, uint64_t table)
+find_table_lock(mg_lock_table *t, const mg_locker *locker, uint64_t table)
 {
-	const mg_lock_object *object = mg_lock_object_find(t, MG_LOCK_TABLE, table);
-
-	for (mg_lock *lock = object != NULL ? object->first : NULL; lock != NULL; lock = lock->next)
-		if (lock->locker == locker && lock->granted && !mg_lock_is_escalation(&lock->op))
-			return lock;
-	return NULL;
+	return mg_locker_holding(t, locker, mg_lock_object_find(t, MG_LOCK_TABLE, table)).first;
 }
 
 void
@@ -51,12 +47,36 @@ mg_escalation_note_row(mg_lock_table *t, const mg_lock *lock)
 		locker->last_table->strengths |= mg_lock_strength_of(&lock->op);
 }
 
-const mg_lock *
-mg_escalation_queue(const mg_lock_table *t, const mg_lock *lock)
+static const mg_lock *
+first_class_for(const mg_lock_table *t, const mg_lock *lock)
 {
 	if (lock->op.kind == MG_LOCK_TABLE)
-		return lock->object->first;
+		return lock->object->classes;
 	return t->n_escalations > 0 && is_row(lock) ? first_on_table(t, lock->op.table) : NULL;
+}
+
+/* Only an escalation conflicts here with ordinary locks, so the others skip those classes. */
+static mg_rival
+rival_from(mg_lock_table *t, const mg_lock *lock, const mg_lock *head)
+{
+	for (; head != NULL; head = head->next_class, t->steps++)
+		if (mg_lock_is_escalation(&lock->op) || mg_lock_is_escalation(&head->op))
+			break;
+	return (mg_rival) {head, head};
+}
+
+mg_rival
+mg_escalation_first_rival(mg_lock_table *t, const mg_lock *lock)
+{
+	return rival_from(t, lock, first_class_for(t, lock));
+}
+
+mg_rival
+mg_escalation_next_rival(mg_lock_table *t, const mg_lock *lock, mg_rival rival)
+{
+	t->steps++;
+	rival.lock = rival.lock->next;
+	return rival.lock != NULL ? rival : rival_from(t, lock, rival.head->next_class);
 }
 
 static bool
@@ -95,10 +115,17 @@ mg_escalation_conflicts(const mg_lock *lock, const mg_lock *other)
 }
 
 bool
-mg_escalation_excludes(const mg_lock_table *t, int member, uint64_t table, uint16_t strengths)
+mg_escalation_excludes(mg_lock_table *t, int member, uint64_t table, uint16_t strengths)
 {
-	for (const mg_lock *lock = first_on_table(t, table); lock != NULL; lock = lock->next)
-		if (lock->locker->member != member && excludes(lock, strengths))
-			return true;
+	const mg_lock_object *object = mg_lock_object_find(t, MG_LOCK_TABLE, table);
+
+	MG_FOR_EACH_CLASS(t, head, object)
+	{
+		if (head->locker->member == member || !mg_lock_is_escalation(&head->op))
+			continue;
+		MG_FOR_EACH_IN_CLASS(t, lock, head)
+			if (excludes(lock, strengths))
+				return true;
+	}
 	return false;
 }

@@ -5,9 +5,6 @@
 
 #include "core/keytable.h"
 
-#define BUCKETS_MIN		1024
-#define BUCKETS_KEPT	16384
-#define SPLITS_AHEAD	8		/* so many buckets before their split, objects are prefetched */
 #define LOCKS_KEPT		256		/* room that an idle locker keeps */
 
 /* ---- strong table locks ---- */
@@ -55,149 +52,22 @@ count_strong(mg_lock_table *t, const mg_lock_op *op, bool is_added)
 			announce_strong(t, member, state);
 }
 
-/* ---- objects ---- */
-
-static void
-insert_chain(mg_lock_table *t, mg_lock_object *chain)
-{
-	while (chain != NULL)
-	{
-		mg_lock_object *object = chain;
-
-		chain = object->chain;
-		object->chain = NULL;
-		*mg_lock_object_link(t, object->kind, object->key) = object;
-	}
-}
-
-static void
-prefetch_second(const mg_lock_object *first)
-{
-	if (first != NULL)
-		__builtin_prefetch(first->chain);
-}
-
-/* Each pass reads only what the one before has requested, so that the cache misses overlap. */
-void
-mg_lock_table_prefetch(const mg_lock_table *t, mg_reader ops)
-{
-	mg_lock_object **buckets[MG_LOCK_PREFETCH_OPS];
-	mg_lock_op	op;
-	int			n = 0;
-
-	if (t->n_objects < BUCKETS_KEPT)
-		return;
-	for (; n < MG_LOCK_PREFETCH_OPS && mg_lock_op_decode(&ops, &op); n++)
-	{
-		buckets[n] = mg_lock_bucket(t, op.kind, op.key);
-		__builtin_prefetch((const void *) buckets[n]);
-	}
-	for (int i = 0; i < n; i++)
-		__builtin_prefetch(*buckets[i]);
-	for (int i = 0; i < n; i++)
-		prefetch_second(*buckets[i]);
-}
-
-/* Adds one bucket.  To move a large batch's objects all at once would stall the leader. */
-static void
-split_bucket(mg_lock_table *t)
-{
-	mg_lock_object *chain = t->buckets[t->n_split];
-
-	if (t->n_split + SPLITS_AHEAD < t->n_buckets)
-	{
-		__builtin_prefetch(t->buckets[t->n_split + SPLITS_AHEAD]);
-		prefetch_second(t->buckets[t->n_split + SPLITS_AHEAD / 2]);
-	}
-	if (t->n_split == 0)
-		t->buckets = (mg_lock_object **) mg_realloc((void *) t->buckets,
-													2 * t->n_buckets * sizeof(mg_lock_object *));
-	t->buckets[t->n_split] = t->buckets[t->n_buckets + t->n_split] = NULL;
-	if (++t->n_split == t->n_buckets)
-	{
-		t->n_buckets *= 2;
-		t->n_split = 0;
-	}
-	insert_chain(t, chain);
-}
-
-static void
-resize_buckets(mg_lock_table *t, size_t n)
-{
-	mg_lock_object **old = t->buckets;
-	size_t		n_old = t->n_buckets + t->n_split;
-
-	t->n_buckets = n;
-	t->n_split = 0;
-	t->buckets = (mg_lock_object **) mg_alloc(n * sizeof(mg_lock_object *));
-	for (size_t i = 0; i < n_old; i++)
-		insert_chain(t, old[i]);
-	mg_free((void *) old);
-}
-
-static void
-shrink_buckets(mg_lock_table *t)
-{
-	size_t		n = t->n_buckets;
-
-	while (n > BUCKETS_KEPT && t->n_objects < n / 8)
-		n /= 2;
-	if (n < t->n_buckets)
-		resize_buckets(t, n);
-}
-
-void
-mg_lock_enqueue(mg_lock_table *t, mg_lock *lock)
-{
-	mg_lock_object **link;
-	mg_lock_object *object;
-
-	MG_ASSERT(lock->object == NULL && !lock->granted);
-	if (t->n_objects >= t->n_buckets + t->n_split)
-		split_bucket(t);
-	link = mg_lock_object_link(t, lock->op.kind, lock->op.key);
-	if (*link == NULL)
-	{
-		*link = mg_alloc(sizeof(mg_lock_object));
-		(*link)->kind = lock->op.kind;
-		(*link)->key = lock->op.key;
-		t->n_objects++;
-	}
-	object = lock->object = *link;
-	lock->prev = object->last;
-	*(object->last != NULL ? &object->last->next : &object->first) = lock;
-	object->last = lock;
-	lock->since = ++t->clock;
-}
+/* ---- lockers ---- */
 
 static void
 free_lock(mg_lock_table *t, mg_lock *lock)
 {
-	mg_lock_object *object = lock->object;
-
 	MG_ASSERT(t->members[lock->locker->member].n_locks > 0);
 	t->members[lock->locker->member].n_locks--;
 	if (lock->locker->last_table == lock)
 		lock->locker->last_table = NULL;
 	mg_hole_fill(t, lock);
 	count_strong(t, &lock->op, false);
-	if (object != NULL)
-	{
-		*(lock->prev != NULL ? &lock->prev->next : &object->first) = lock->next;
-		*(lock->next != NULL ? &lock->next->prev : &object->last) = lock->prev;
-		t->changed = true;
-		if (object->first == NULL)
-		{
-			MG_ASSERT(object->last == NULL && t->n_objects > 0);
-			*mg_lock_object_link(t, object->kind, object->key) = object->chain;
-			t->n_objects--;
-			mg_free(object);
-		}
-	}
+	if (lock->object != NULL)
+		mg_lock_dequeue(t, lock);
+	t->steps += MG_STEPS_PER_LOCK;
 	mg_free(lock);
 }
-
-/* ---- lockers ---- */
 
 static mg_locker *
 get_locker(mg_lock_table *t, int member, uint32_t slot)
@@ -229,12 +99,9 @@ start_waiting(mg_lock_table *t, mg_locker *locker)
 	locker->waits = true;
 	locker->since = ++t->clock;
 	locker->after = locker->visits = 0;
-	locker->passes_queue = locker->delays_ddl = false;
-	locker->prev = t->last_waiting;
-	locker->next = NULL;
-	*(t->last_waiting != NULL ? &t->last_waiting->next : &t->first_waiting) = locker;
-	t->last_waiting = locker;
-	t->changed = true;
+	locker->is_on_cycle = false;
+	mg_list_append(&t->waiting, &locker->waiting);
+	mg_locker_park(locker, &t->ready);
 }
 
 /* Also discards what is left of its request. */
@@ -248,8 +115,11 @@ mg_locker_stop_waiting(mg_lock_table *t, mg_locker *locker)
 		return;
 	locker->waits = false;
 	locker->report += 2;		/* voids its BLOCKS, including an incomplete list */
-	*(locker->prev != NULL ? &locker->prev->next : &t->first_waiting) = locker->next;
-	*(locker->next != NULL ? &locker->next->prev : &t->last_waiting) = locker->prev;
+	locker->has_moved = true;
+	mg_list_leave(&locker->waiting);
+	mg_list_leave(&locker->turn);
+	mg_list_leave(&locker->check);
+	mg_list_leave(&locker->delaying);
 }
 
 void
@@ -311,8 +181,9 @@ add_lock(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op)
 	count_strong(t, op, true);
 	if (op->type == MG_LOCK_CLAIM)
 	{
-		mg_lock_enqueue(t, lock);
 		lock->granted = true;
+		mg_lock_enqueue(t, lock);
+		locker->has_moved = true;
 		locker->n_granted++;
 		mg_escalation_note_row(t, lock);
 		(void) mg_keep_visit(t, lock);
@@ -322,6 +193,14 @@ add_lock(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op)
 	else if ((op->flags & MG_LOCK_LAST) != 0)
 		start_waiting(t, locker);
 	return true;
+}
+
+/* ---- releases ---- */
+
+static uint64_t
+steps_left(const mg_lock_member *m)
+{
+	return m->steps < MG_LOCK_ROUND_STEPS ? MG_LOCK_ROUND_STEPS - m->steps : 0;
 }
 
 static void
@@ -358,41 +237,83 @@ note_commit(mg_lock_table *t, const mg_lock *lock, mg_seqno seqno)
 	};
 }
 
-/* Without "op", this ends all locks except those that "keep_fenced" spares. */
+/*
+ * Ends the locks that the locker's release names, from the newest on, while its member has steps
+ * left in this round.  The locks that remain are valid at all times.
+ */
 static void
-release(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op, bool keep_fenced)
+continue_release(mg_lock_table *t, mg_locker *locker)
 {
-	uint32_t	kept = op != NULL ? locker->n_granted : 0;
+	const mg_lock_op *op = &locker->release;
+	uint64_t	end = t->steps + steps_left(&t->members[locker->member]);
+	uint32_t	at = locker->n_unexamined;
+	uint32_t	spared = at;	/* the examined locks that remain begin here */
+	bool		is_done = false;
 
-	mg_locker_stop_waiting(t, locker);
-	while (kept > 0 && mg_lock_op_reaches(op, &locker->locks[kept - 1]->op,
-										  kept < locker->n ? &locker->locks[kept]->op : NULL))
-		kept--;
-	for (uint32_t i = kept; i < locker->n; i++)
+	while (!is_done && at > 0 && t->steps < end)
 	{
-		mg_lock    *lock = locker->locks[i];
+		mg_lock    *lock = locker->locks[--at];
+		bool		ends = mg_lock_op_ends(op, &lock->op);
 
 		MG_ASSERT(lock->granted && lock->locker == locker);
-		if (op != NULL ? !mg_lock_op_ends(op, &lock->op) :
-			keep_fenced && mg_lock_is_fenced(lock->op.kind))
+		t->steps++;
+		is_done = op->type == MG_LOCK_UNLOCK ? ends : lock->op.tag < op->tag;
+		if (ends)
 		{
-			locker->locks[kept++] = lock;
-			continue;
-		}
-		if (op != NULL)
 			note_release(t, &lock->op, op->value);
-		if (op != NULL && op->type == MG_LOCK_RELEASE && op->key != 0)
-			note_commit(t, lock, op->key);
-		free_lock(t, lock);
+			if (op->type == MG_LOCK_RELEASE && op->key != 0)
+				note_commit(t, lock, op->key);
+			free_lock(t, lock);
+		}
+		else
+			locker->locks[--spared] = lock;
 	}
-	locker->n = locker->n_granted = kept;
-	if (locker->cap > LOCKS_KEPT && kept <= LOCKS_KEPT / 2)
+	if (spared > at)
+		memmove((void *) &locker->locks[at], (void *) &locker->locks[spared],
+				(locker->n - spared) * sizeof(mg_lock *));
+	locker->n = locker->n_granted = locker->n - (spared - at);
+	locker->n_unexamined = is_done ? 0 : at;
+	if (locker->n_unexamined > 0)
+		return;
+	mg_list_leave(&locker->turn);
+	if (locker->cap > LOCKS_KEPT && locker->n <= LOCKS_KEPT / 2)
 	{
 		locker->cap = LOCKS_KEPT;
 		locker->locks = (mg_lock **) mg_realloc((void *) locker->locks,
 												locker->cap * sizeof(mg_lock *));
 	}
-	shrink_buckets(t);
+}
+
+/* This replaces an unfinished release of the locker, so "op" must then end at least as much. */
+static void
+begin_release(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op)
+{
+	mg_locker_stop_waiting(t, locker);
+	locker->release = *op;
+	locker->n_unexamined = locker->n;
+	mg_list_append(&t->members[locker->member].releasing, &locker->turn);
+}
+
+static void
+continue_releases_of(mg_lock_table *t, mg_lock_member *m)
+{
+	while (!mg_list_is_empty(&m->releasing) && steps_left(m) > 0)
+	{
+		uint64_t	before = t->steps;
+
+		continue_release(t, MG_LIST_ITEM(mg_locker, turn, m->releasing.next));
+		m->steps += t->steps - before;
+	}
+}
+
+void
+mg_lock_continue_releases(mg_lock_table *t)
+{
+	for (mg_lock_member *m = t->members; m < t->members + MG_LOCK_MEMBERS; m++)
+	{
+		continue_releases_of(t, m);
+		m->steps = 0;
+	}
 }
 
 /* ---- members ---- */
@@ -420,8 +341,21 @@ raise_floor(mg_lock_table *t, mg_seqno seqno)
 	raise_to(&t->released_any, seqno);
 }
 
-bool
-mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op)
+static void
+take_check(mg_lock_table *t, mg_locker *locker, bool delays_ddl)
+{
+	locker->report++;
+	if (!locker->waits)
+		return;
+	if (!delays_ddl)
+		mg_list_leave(&locker->delaying);
+	else if (!mg_list_is_linked(&locker->delaying))
+		mg_list_append(&t->delaying, &locker->delaying);
+	mg_locker_note_check(t, locker);
+}
+
+static bool
+take_op(mg_lock_table *t, int member, const mg_lock_op *op)
 {
 	mg_lock_member *m = &t->members[member];
 	mg_locker  *locker = get_locker(t, member, op->slot);
@@ -438,21 +372,15 @@ mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op)
 			return true;
 		case MG_LOCK_RELEASE:
 		case MG_LOCK_UNLOCK:
-			release(t, locker, op, false);
+			begin_release(t, locker, op);
 			return true;
 		case MG_LOCK_BLOCKS:
 			if (locker->waits && op->value < m->n_lockers && m->lockers[op->value] != NULL)
-				mg_locker_note_blocked(locker, m->lockers[op->value],
+				mg_locker_note_blocked(t, locker, m->lockers[op->value],
 									   (op->flags & MG_LOCK_SOFT) != 0);
 			return true;
 		case MG_LOCK_CHECK:
-			locker->report++;
-			t->changed = true;	/* a new edge may let a request pass an escalation */
-			locker->delays_ddl = op->value != 0;
-			if (locker->waits && mg_locker_is_deadlocked(t, locker))
-				mg_locker_deny(t, locker, MG_LOCK_DEADLOCK);
-			else if (locker->waits && (locker = mg_locker_to_yield(t, locker)) != NULL)
-				mg_locker_deny(t, locker, MG_LOCK_YIELD);
+			take_check(t, locker, op->value != 0);
 			return true;
 		case MG_LOCK_AWAITS_DDL:
 			locker = mg_locker_ddl_victim(t, locker);
@@ -471,7 +399,7 @@ mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op)
 		case MG_LOCK_PROBED:
 			m->probed = op->tag;
 			raise_to(&t->released_any, op->value);	/* for weak locks that were never claimed */
-			t->changed = true;
+			mg_wake_all(t, &t->on_answer);
 			return true;
 		case MG_LOCK_LIST:
 			m->list_since = ++t->clock;
@@ -483,10 +411,37 @@ mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op)
 	}
 }
 
+bool
+mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op)
+{
+	mg_lock_member *m = &t->members[member];
+	uint64_t	before = t->steps++;
+	bool		is_valid;
+
+	MG_ASSERT(mg_list_is_empty(&m->releasing));
+	is_valid = take_op(t, member, op);
+	m->steps += t->steps - before;
+	continue_releases_of(t, m);
+	return is_valid;
+}
+
+bool
+mg_lock_table_is_busy(const mg_lock_table *t, int member)
+{
+	return !mg_list_is_empty(&t->members[member].releasing) || steps_left(&t->members[member]) == 0;
+}
+
+uint64_t
+mg_lock_table_steps(const mg_lock_table *t)
+{
+	return t->steps;
+}
+
 void
 mg_lock_table_suspend(mg_lock_table *t, int member, bool is_suspended)
 {
-	t->changed = t->changed || t->members[member].is_suspended != is_suspended;
+	if (t->members[member].is_suspended && !is_suspended)
+		mg_wake_all(t, &t->on_opening);
 	t->members[member].is_suspended = is_suspended;
 }
 
@@ -494,15 +449,18 @@ void
 mg_lock_table_drop(mg_lock_table *t, int member, bool keep_fenced, mg_seqno seqno)
 {
 	mg_lock_member *m = &t->members[member];
+	mg_lock_op	all = {.type = MG_LOCK_RELEASE,.flags = MG_LOCK_SESSION};
 
+	all.flags |= keep_fenced ? MG_LOCK_UNFENCED : 0;
 	m->live = false;
 	m->list_since = 0;
 	raise_floor(t, seqno);
 	for (uint32_t slot = 0; slot < m->n_lockers; slot++)
 		if (m->lockers[slot] != NULL)
-			release(t, m->lockers[slot], NULL, keep_fenced);
+			begin_release(t, m->lockers[slot], &all);
+	continue_releases_of(t, m);
 	mg_cache_drop(t, member);
-	t->changed = true;
+	mg_wake_all(t, &t->on_answer);
 }
 
 bool
@@ -514,7 +472,7 @@ mg_lock_table_has_locks(const mg_lock_table *t, int member)
 bool
 mg_lock_table_has_waiters(const mg_lock_table *t)
 {
-	return t->first_waiting != NULL;
+	return !mg_list_is_empty(&t->waiting);
 }
 
 /*
@@ -531,17 +489,17 @@ mg_lock_table_can_move(const mg_lock_table *t, mg_seqno applied)
 			return false;
 	for (int member = 0; member < MG_LOCK_MEMBERS; member++)
 		n_locks += t->members[member].n_locks;
-	return t->plain_open && t->first_waiting == NULL && n_locks <= MG_MOVED_LOCKS_MAX;
+	return t->plain_open && mg_list_is_empty(&t->waiting) && n_locks <= MG_MOVED_LOCKS_MAX;
 }
 
 void
 mg_lock_table_deny_fenced(mg_lock_table *t)
 {
-	for (mg_locker *locker = t->first_waiting, *next; locker != NULL; locker = next)
+	for (mg_locker *locker = mg_waiter_at(t, t->waiting.next), *next; locker != NULL; locker = next)
 	{
 		const mg_lock_op *op = &locker->locks[locker->n_granted]->op;
 
-		next = locker->next;
+		next = mg_waiter_at(t, locker->waiting.next);
 		if (mg_lock_is_fenced(op->kind) && (op->flags & MG_LOCK_NOWAIT) != 0)
 			mg_locker_deny(t, locker, MG_LOCK_BUSY);
 	}
@@ -566,11 +524,19 @@ mg_lock_table *
 mg_lock_table_new(uint64_t seed, mg_lock_send send, void *arg)
 {
 	mg_lock_table *t = mg_alloc(sizeof(mg_lock_table));
+	mg_list    *lists[] = {
+		&t->ready, &t->on_answer, &t->on_opening, &t->on_escalation, &t->changed, &t->waiting,
+		&t->delaying, &t->checking, &t->suspects
+	};
 
 	t->seed = seed;
 	t->send = send;
 	t->arg = arg;
-	resize_buckets(t, BUCKETS_MIN);
+	for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++)
+		mg_list_init(lists[i]);
+	for (int member = 0; member < MG_LOCK_MEMBERS; member++)
+		mg_list_init(&t->members[member].releasing);
+	mg_lock_objects_init(t);
 	mg_cache_init(&t->cache);
 	return t;
 }
@@ -583,6 +549,8 @@ mg_lock_table_free(mg_lock_table *t)
 		mg_lock_member *m = &t->members[member];
 
 		mg_lock_table_drop(t, member, false, 0);
+		while (!mg_list_is_empty(&m->releasing))
+			mg_lock_continue_releases(t);
 		for (uint32_t slot = 0; slot < m->n_lockers; slot++)
 			if (m->lockers[slot] != NULL)
 			{
@@ -591,7 +559,7 @@ mg_lock_table_free(mg_lock_table *t)
 			}
 		mg_free((void *) m->lockers);
 	}
-	MG_ASSERT(t->n_objects == 0 && t->first_waiting == NULL);
+	MG_ASSERT(t->n_objects == 0 && mg_list_is_empty(&t->waiting));
 	MG_ASSERT(t->cache.n_entries == 0);
 	mg_free((void *) t->cache.buckets);
 	mg_free((void *) t->buckets);

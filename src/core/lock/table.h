@@ -15,6 +15,10 @@
  * follows PostgreSQL's fast-path locking.  All strong locks of a request are announced when it
  * arrives, so one round of probes serves them all.
  *
+ * The work is done in rounds, each of which ends with mg_lock_table_run().  In a round, the
+ * operations of each member, the grants and the resolution of cycles each get MG_LOCK_ROUND_STEPS,
+ * which only their last item can exceed.  The rest is left for later rounds.
+ *
  * Members are numbered from 0 to MG_LOCK_MEMBERS - 1.  The table knows neither time nor network.
  */
 #ifndef MG_CORE_LOCK_TABLE_H
@@ -27,6 +31,7 @@
 #define MG_KEPT_NEW_ROWS_MAX 8192	/* ... besides the rows that it has inserted */
 #define MG_MOVED_LOCKS_MAX	4096	/* more claims would delay a new leader noticeably */
 #define MG_LOCK_PREFETCH_OPS 32
+#define MG_LOCK_ROUND_STEPS	32768	/* a few milliseconds; see mg_lock_table_steps() */
 
 typedef struct mg_lock_table mg_lock_table;
 
@@ -36,7 +41,7 @@ typedef void (*mg_lock_send) (void *arg, int member, const mg_lock_op *op);
 extern mg_lock_table *mg_lock_table_new(uint64_t seed, mg_lock_send send, void *arg);
 extern void mg_lock_table_free(mg_lock_table *t);
 
-/* The member starts a session, and has no locks until it claims them. */
+/* The member starts a session, and has no locks until it claims them.  It must not be busy. */
 extern void mg_lock_table_admit(mg_lock_table *t, int member, mg_member_id id);
 
 /* A suspended member keeps its locks and its places in the queues, but is granted nothing. */
@@ -67,7 +72,10 @@ extern void mg_lock_table_deny_fenced(mg_lock_table *t);
  */
 extern void mg_lock_table_prefetch(const mg_lock_table *t, mg_reader ops);
 
-/* Returns false if the operation is not one that a member may send. */
+/* Is a release of the member unfinished, or has it used its steps of this round? */
+extern bool mg_lock_table_is_busy(const mg_lock_table *t, int member);
+
+/* Returns false if the operation is not one that a member may send.  The member must not be busy. */
 extern bool mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op);
 
 /*
@@ -76,7 +84,21 @@ extern bool mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *o
  */
 extern bool mg_lock_table_pass(mg_lock_table *t, int member, const mg_writeset *ws, mg_seqno seqno);
 
-/* Answers all requests that can be answered.  A class of locks that is not open has to wait. */
+/* Answers the requests that can be answered.  A class of locks that is not open has to wait. */
 extern void mg_lock_table_run(mg_lock_table *t, bool plain_open, bool fenced_open);
+
+/* Is there work for another run, even if no operation arrives? */
+extern bool mg_lock_table_has_more(const mg_lock_table *t);
+
+/*
+ * Searches the graph of waits for all waiters at once, if it has changed and a request depends on
+ * the result.  The next run acts on the result.  The cost is linear in the number of waiters and
+ * their blockers, so the caller pauses between searches.
+ */
+extern void mg_lock_table_search(mg_lock_table *t);
+extern bool mg_lock_table_wants_search(const mg_lock_table *t);
+
+/* Returns a count of all work so far.  A step is one visit of a lock, a class or an edge. */
+extern uint64_t mg_lock_table_steps(const mg_lock_table *t);
 
 #endif							/* MG_CORE_LOCK_TABLE_H */

@@ -6,12 +6,14 @@
 
 #include "core/keytable.h"
 #include "core/lock/cache.h"
+#include "core/lock/list.h"
 #include "core/lock/table.h"
 
 #define MG_RELEASED_KEYS	65536
 #define MG_COMMITTED_ROWS	16384
 #define MG_LOCAL_BLOCKERS	4
 #define MG_BATCH_LOCKS		4096	/* a locker with more is too large for holes and kept rows */
+#define MG_STEPS_PER_LOCK	8		/* the cost of granting or releasing a lock, in steps */
 
 typedef struct mg_lock mg_lock;
 typedef struct mg_locker mg_locker;
@@ -25,9 +27,12 @@ typedef struct mg_lock_object
 	struct mg_lock_object *chain;
 	uint64_t	key;
 	uint8_t		kind;
-	mg_lock    *first;			/* holders and waiters, in order of arrival */
-	mg_lock    *last;
+	mg_lock    *classes;		/* the head of its first class of holders or waiters (queue.c) */
+	mg_list		changed;		/* its link in the table's list of that name */
 } mg_lock_object;
+
+/* In a set of held modes: the request passes the queue for another reason than such a mode. */
+#define MG_HELD_PASSES		0x01
 
 /* A leader can have millions of these, so each word counts. */
 struct mg_lock
@@ -35,15 +40,26 @@ struct mg_lock
 	mg_lock_op	op;
 	mg_locker  *locker;
 	mg_lock_object *object;		/* NULL: an earlier lock of the request is not granted yet */
-	mg_lock    *prev;
-	mg_lock    *next;
+	mg_lock    *prev;			/* the previous lock of its class; of the head, the last one */
+	mg_lock    *next;			/* the next lock of its class, or NULL */
+	mg_lock    *next_class;		/* of a head: the head of the object's next class, or NULL */
 	mg_hole    *holes;
-	bool		granted;
-	bool		has_visited;	/* it has lowered the scores of other members */
+	bool		granted:1;
+	bool		has_visited:1;	/* it has lowered the scores of other members */
+	bool		was_blocked:1;	/* its wait has been noted as a change of the graph */
+	uint16_t	held;			/* of a waiter: the modes in which its locker holds the key */
 	uint16_t	strengths;		/* of a table lock: those of its locker's rows, or its own */
 	uint32_t	request;		/* the same for all locks that were sent together */
 	uint64_t	since;			/* the table's clock when it entered the queue */
+	uint64_t	mark;			/* set by the last search of the graph that has reached it */
 };
+
+/* An edge of the graph of waits */
+typedef struct mg_wait
+{
+	mg_locker  *locker;			/* the waiting end; it waits locally unless "waits" is set */
+	bool		is_soft;
+} mg_wait;
 
 /* The state of a request that began with MG_LOCK_CHOOSE; all zeros for any other */
 typedef struct mg_choice
@@ -75,16 +91,20 @@ struct mg_locker
 	uint64_t	request;		/* of the next lock; 0: that begins a new one */
 	mg_lock    *last_table;		/* the lock that has recorded its last row's strength, or NULL */
 
+	/* Its unfinished release */
+	mg_lock_op	release;
+	uint32_t	n_unexamined;	/* number of its oldest locks that the release may still end */
+
 	/* Its open request */
-	bool		waits;			/* the request is complete, and is in the table's list */
-	mg_locker  *prev;
-	mg_locker  *next;
+	bool		waits;			/* the request is complete */
+	mg_list		waiting;		/* its link in the table's list of that name */
+	mg_list		turn;			/* its link in the list that says when it is advanced next */
+	mg_list		check;			/* its link in "checking" or "suspects" */
+	mg_list		delaying;		/* its link in the table's list of that name */
 	uint64_t	since;			/* the table's clock at its arrival */
 	mg_seqno	after;
 	uint64_t	visits;			/* for "key" in its GRANT */
 	mg_choice	choice;
-	bool		passes_queue;	/* to resolve a deadlock */
-	bool		delays_ddl;		/* as its last CHECK has said */
 	uint64_t	report;			/* number of its last complete list of BLOCKS */
 
 	/* Waiting lockers for which this one waits through local locks, each with its "report" */
@@ -94,7 +114,17 @@ struct mg_locker
 		uint64_t	report;
 		bool		soft;
 	}			blockers[MG_LOCAL_BLOCKERS];
-	uint64_t	visited;
+	bool		has_moved;		/* its locks have changed since it was last reported as blocked */
+
+	/* Results of the last search for all cycles */
+	bool		is_on_cycle;
+	bool		is_awaited;		/* a waiter or a local session waits for one of its locks */
+
+	/* Working state of a search */
+	uint64_t	mark;			/* set by the last search that has reached it */
+	mg_wait		reached_by;		/* the edge by which that search came */
+	mg_locker  *next_found;
+	const mg_lock *unvisited;	/* if it awaits a head: the first unvisited lock of that class */
 };
 
 typedef struct mg_lock_member
@@ -107,6 +137,8 @@ typedef struct mg_lock_member
 	mg_locker **lockers;		/* by slot */
 	uint32_t	n_lockers;
 	uint32_t	n_locks;
+	mg_list		releasing;		/* its lockers with an unfinished release, linked by "turn" */
+	uint64_t	steps;			/* the work that its operations have caused in this round */
 	uint64_t	probe_sent;		/* the table's clock in the last PROBE ... */
 	uint64_t	probed;			/* ... and in the last answer */
 	uint64_t	list_since;		/* the table's clock at its open LIST; 0: none */
@@ -120,6 +152,7 @@ typedef struct mg_table_state
 	int32_t		locality[MG_SCOPE_LEVELS];	/* negative while members share their scopes */
 	uint8_t		contests;		/* how often a scope was recalled for an overlapping one */
 	uint64_t	shared_until;	/* the table's clock until which members share a queue here */
+	uint64_t	crowded_until;	/* the clock until which it has too many locks to be kept */
 	mg_seqno	released;		/* covers kept tables and prefixes, and strong table locks */
 	uint32_t	n_strong[MG_LOCK_ACCESS_EXCLUSIVE + 1]; /* held or awaited, by mode; narrow
 														 * escalations count as mode 0 */
@@ -132,7 +165,7 @@ struct mg_lock_table
 	mg_lock_send send;
 	void	   *arg;
 	uint64_t	clock;			/* counts events */
-	bool		changed;		/* a waiting request may have become answerable */
+	uint64_t	steps;			/* counts work; see mg_lock_table_steps() */
 	bool		plain_open;
 	bool		fenced_open;
 
@@ -141,11 +174,29 @@ struct mg_lock_table
 	size_t		n_split;		/* ... of which so many are split in two (linear hashing) */
 	size_t		n_objects;
 	uint32_t	n_escalations;	/* narrow ones, held or awaited */
-	mg_locker  *first_waiting;
-	mg_locker  *last_waiting;
 	mg_lock_member members[MG_LOCK_MEMBERS];
 	mg_table_state tables[MG_TABLE_STATES];
 	mg_cache	cache;
+
+	/*
+	 * What waiting lockers wait for, linked by "turn".  A locker that is in none of these lists is
+	 * blocked by a lock on its object, and is advanced when it heads a class of a changed object.
+	 */
+	mg_list		ready;			/* for nothing: the next run advances them */
+	mg_list		on_answer;		/* for a member's answer to a probe, a recall or a hole */
+	mg_list		on_opening;		/* for their class of locks to open, or their member to resume */
+	mg_list		on_escalation;	/* for a change of an escalation */
+	mg_list		changed;		/* the objects whose waiters may have become answerable */
+
+	/* The graph of waits */
+	mg_list		waiting;		/* all waiting lockers, in order of arrival */
+	mg_list		delaying;		/* those whose last CHECK has said that they delay DDL */
+	mg_list		checking;		/* those whose CHECK needs a new search */
+	mg_list		suspects;		/* those whose CHECK has found them labeled as on a cycle */
+	bool		graph_changed;	/* the labels of the last search need to be renewed */
+	uint64_t	futile_allowance;	/* the steps left for lookups of cycles that have ended */
+	uint32_t	n_passable;		/* number of escalations and granted strong locks in objects */
+	uint64_t	last_mark;		/* no locker or lock has a greater "mark" */
 
 	/* Seqnos that cover the commits of earlier holders */
 	mg_seqno	released_floor; /* of unknown keys */
@@ -227,18 +278,120 @@ mg_lock_released_at(mg_lock_table *t, const mg_lock_op *op)
 	return seqno;
 }
 
+/* These loops count their steps.  The object may be NULL.  The body must not change the lists. */
+#define MG_FOR_EACH_CLASS(t, head, object) \
+	for (mg_lock *head = (object) != NULL ? (object)->classes : NULL; (head) != NULL; \
+		 (head) = (head)->next_class, (t)->steps++)
+#define MG_FOR_EACH_IN_CLASS(t, lock, head) \
+	for (mg_lock *lock = (head); (lock) != NULL; (lock) = (lock)->next, (t)->steps++)
+#define MG_FOR_EACH_WAITER(t, locker) \
+	for (mg_locker *locker = mg_waiter_at(t, (t)->waiting.next); (locker) != NULL; \
+		 (locker) = mg_waiter_at(t, (locker)->waiting.next), (t)->steps++)
+
+static inline mg_locker *
+mg_waiter_at(const mg_lock_table *t, mg_list *link)
+{
+	return link != &t->waiting ? MG_LIST_ITEM(mg_locker, waiting, link) : NULL;
+}
+
+static inline bool
+mg_lock_is_head(const mg_lock *lock)
+{
+	return lock->prev->next != lock;
+}
+
+/* Returns the lock with which the locker stands in a queue, or NULL. */
+static inline mg_lock *
+mg_locker_awaited(const mg_locker *locker)
+{
+	mg_lock    *lock = locker->waits ? locker->locks[locker->n_granted] : NULL;
+
+	return lock != NULL && lock->object != NULL ? lock : NULL;
+}
+
+/* Makes a waiting locker wait in this list of the table, instead of any other. */
+static inline void
+mg_locker_park(mg_locker *locker, mg_list *list)
+{
+	MG_ASSERT(locker->waits);
+	mg_list_append(list, &locker->turn);
+}
+
+/* Lets the next run advance all lockers that are parked in the list. */
+static inline void
+mg_wake_all(mg_lock_table *t, mg_list *list)
+{
+	mg_list_append_all(&t->ready, list);
+}
+
+/* Passes a waiter's CHECK on to the next search, or to the suspects; see deadlock.c. */
+static inline void
+mg_locker_note_check(mg_lock_table *t, mg_locker *waiter)
+{
+	if (t->graph_changed && !mg_list_is_linked(&waiter->check))
+		mg_list_append(&t->checking, &waiter->check);
+	else if (!t->graph_changed && waiter->is_on_cycle)
+		mg_list_append(&t->suspects, &waiter->check);
+	else if (!t->graph_changed)
+		mg_list_leave(&waiter->check);
+}
+
 /* Does another member hold or await the object, which may be NULL, in a conflicting mode? */
 static inline bool
-mg_lock_is_wanted(const mg_lock_object *object, int member, uint8_t mode)
+mg_lock_is_wanted(mg_lock_table *t, const mg_lock_object *object, int member, uint8_t mode)
 {
-	for (const mg_lock *l = object != NULL ? object->first : NULL; l != NULL; l = l->next)
-		if (l->locker->member != member && mg_lock_modes_conflict(l->op.mode, mode))
+	MG_FOR_EACH_CLASS(t, head, object)
+		if (head->locker->member != member && mg_lock_modes_conflict(head->op.mode, mode))
 			return true;
 	return false;
 }
 
-/* ---- table.c ---- */
+/* ---- object.c ---- */
+extern void mg_lock_objects_init(mg_lock_table *t);
+
+/* Returns the object for this key, which is created if necessary. */
+extern mg_lock_object *mg_lock_object_enter(mg_lock_table *t, uint8_t kind, uint64_t key);
+extern void mg_lock_object_remove(mg_lock_table *t, mg_lock_object *object);
+
+/* ---- queue.c ---- */
+
+/* These are the only ways to change an object.  They schedule the waiters that they can affect. */
 extern void mg_lock_enqueue(mg_lock_table *t, mg_lock *lock);
+extern void mg_lock_dequeue(mg_lock_table *t, mg_lock *lock);
+extern void mg_lock_set_granted(mg_lock_table *t, mg_lock *lock);
+
+/* Lets a waiter pass the earlier ones, to resolve a cycle. */
+extern void mg_lock_let_pass(mg_lock_table *t, mg_lock *lock);
+
+/* The granted locks of one locker on one object */
+typedef struct mg_holding
+{
+	mg_lock    *first;			/* the earliest that is no escalation, or NULL */
+	uint16_t	modes;			/* a bit for each mode; MG_HELD_PASSES for a barrier or escalation */
+} mg_holding;
+
+/* The object may be NULL. */
+extern mg_holding mg_locker_holding(mg_lock_table *t, const mg_locker *locker,
+									const mg_lock_object *object);
+
+/*
+ * Can the locks of a class on the same object block this one?  A holder then does if the second
+ * function accepts it.  A waiter does if it is earlier, unless the lock passes the queue.
+ */
+extern bool mg_lock_conflicts_with_class(const mg_lock *lock, const mg_lock *head);
+extern bool mg_lock_awaits_holder(const mg_lock *lock, const mg_lock *holder);
+extern bool mg_lock_passes_queue(mg_lock_table *t, const mg_lock *lock);
+
+/* A lock that keeps this one waiting, as a holder or ahead in the queue; or NULL */
+extern const mg_lock *mg_lock_blocker(mg_lock_table *t, const mg_lock *lock);
+
+/* Do this lock and an earlier waiter each want what the other holds on the same key? */
+extern bool mg_lock_is_mutual_upgrade(mg_lock_table *t, const mg_lock *lock);
+
+/* ---- table.c ---- */
+
+/* Continues the unfinished releases, and then gives all members the steps of a new round. */
+extern void mg_lock_continue_releases(mg_lock_table *t);
 extern void mg_locker_stop_waiting(mg_lock_table *t, mg_locker *locker);
 extern void mg_locker_deny(mg_lock_table *t, mg_locker *locker, mg_lock_denial why);
 
@@ -252,7 +405,7 @@ extern bool mg_member_is_probed(mg_lock_table *t, int member, uint64_t since);
 
 /*
  * Returns true once the open choice has become an ordinary request for its first free row.
- * Otherwise it has been denied, or must wait for other members.
+ * Otherwise it has been denied, or must wait for the answers of other members.
  */
 extern bool mg_choice_decide(mg_lock_table *t, mg_locker *locker);
 
@@ -293,29 +446,36 @@ extern bool mg_hole_open_all(mg_lock_table *t, const mg_cache_entry *scope, cons
 /* Fills the holes of a lock that ends.  Its release must have been noted. */
 extern void mg_hole_fill(mg_lock_table *t, mg_lock *lock);
 
-/* ---- deadlock.c ---- */
+/* ---- graph.c ---- */
 
-/* Is "other", a lock on the same key, granted and in conflict with this one? */
-extern bool mg_lock_is_held_up_by(const mg_lock *lock, const mg_lock *other);
+/* Returns the locker at the end of a local edge, or NULL if that entry is unused or obsolete. */
+extern mg_locker *mg_locker_local_blocker(const mg_locker *locker, int i);
+extern void mg_locker_note_blocked(mg_lock_table *t, mg_locker *waiter, mg_locker *blocked,
+								   bool soft);
 
-/* A lock that keeps this one waiting, as a holder or ahead in the queue; or NULL */
-extern const mg_lock *mg_lock_blocker(const mg_lock *lock);
+/* Each locker waits for the next one, and the last for the first.  The caller frees "waits". */
+typedef struct mg_cycle
+{
+	mg_wait    *waits;
+	uint32_t	n;				/* 0: there is no cycle */
+} mg_cycle;
+
+/* Returns a shortest cycle that begins with the waiter.  It has soft edges only if "soft". */
+extern mg_cycle mg_locker_find_cycle(mg_lock_table *t, mg_locker *waiter, bool soft);
+
+/* Is this a weak table lock of a locker that another one can be waiting for? */
+static inline bool
+mg_lock_could_overtake(const mg_lock *lock)
+{
+	return lock->op.kind == MG_LOCK_TABLE && lock->op.mode <= MG_LOCK_ROW_EXCLUSIVE &&
+		lock->locker->n_granted > 0;
+}
 
 /*
  * A granted strong lock still waits locally for the weak ones of its own member.  Is this weak
  * request blocked only by such locks, each behind a session that waits for the requester?
  */
 extern bool mg_lock_may_overtake(mg_lock_table *t, const mg_lock *lock);
-
-/* Do this lock and another waiter each want what the other holds on the same key? */
-extern bool mg_lock_is_mutual_upgrade(const mg_lock *lock);
-extern void mg_locker_note_blocked(mg_locker *waiter, mg_locker *blocked, bool soft);
-
-/* Returns true if the waiter is in a deadlock.  Reorders the queues if that is enough. */
-extern bool mg_locker_is_deadlocked(mg_lock_table *t, mg_locker *waiter);
-
-/* If a cycle remains after that, a locker that can end it by yielding; otherwise NULL */
-extern mg_locker *mg_locker_to_yield(mg_lock_table *t, mg_locker *waiter);
 
 /* A locker that delays DDL and waits for this one, which waits for DDL; or NULL */
 extern mg_locker *mg_locker_ddl_victim(mg_lock_table *t, const mg_locker *locker);
@@ -332,6 +492,16 @@ typedef enum mg_waits
 extern bool mg_locker_waits_for(mg_lock_table *t, mg_locker *from, const mg_locker *to,
 								mg_waits waits);
 
+/* ---- cycles.c ---- */
+
+/* Sets "is_on_cycle" and "is_awaited" for all waiting lockers.  The cost is linear. */
+extern void mg_lock_find_cycles(mg_lock_table *t);
+
+/* ---- deadlock.c ---- */
+
+/* Takes one step to end the cycles of a suspect, which stays a suspect if more may be needed. */
+extern void mg_locker_resolve_cycle(mg_lock_table *t, mg_locker *suspect);
+
 /* ---- strength.c ---- */
 
 /* A row lock waits for an escalation even with NOWAIT, because its row is probably free. */
@@ -344,14 +514,25 @@ mg_escalation_is_awaited(const mg_lock_op *op)
 /* Records the strength of a lock that has been granted, if it is a row lock. */
 extern void mg_escalation_note_row(mg_lock_table *t, const mg_lock *lock);
 
-/* Returns the first of the table locks that the next function can accept as "other", or NULL. */
-extern const mg_lock *mg_escalation_queue(const mg_lock_table *t, const mg_lock *lock);
+/* A position among the table locks that mg_escalation_conflicts() can accept as "other" */
+typedef struct mg_rival
+{
+	const mg_lock *head;
+	const mg_lock *lock;		/* NULL after the last one */
+} mg_rival;
+
+extern mg_rival mg_escalation_first_rival(mg_lock_table *t, const mg_lock *lock);
+extern mg_rival mg_escalation_next_rival(mg_lock_table *t, const mg_lock *lock, mg_rival rival);
+
+#define MG_FOR_EACH_RIVAL(t, rival, of) \
+	for (mg_rival rival = mg_escalation_first_rival(t, of); (rival).lock != NULL; \
+		 (rival) = mg_escalation_next_rival(t, of, rival))
 
 /* Is "other" a holder or an earlier request that conflicts, and is either lock an escalation? */
 extern bool mg_escalation_conflicts(const mg_lock *lock, const mg_lock *other);
 
 /* Does another member hold or await a narrow escalation that conflicts with these strengths? */
-extern bool mg_escalation_excludes(const mg_lock_table *t, int member, uint64_t table,
+extern bool mg_escalation_excludes(mg_lock_table *t, int member, uint64_t table,
 								   uint16_t strengths);
 
 /* ---- escalation.c ---- */
@@ -366,7 +547,7 @@ extern const mg_lock *mg_escalation_blocker(mg_lock_table *t, const mg_lock *loc
 
 /* ---- waits.c ---- */
 
-/* Sends the entries of MG_LIST_WAITS to a member.  Returns their number, with the omitted ones. */
+/* Sends the entries of MG_LIST_WAITS to a member.  Returns their number, or more if it omits some. */
 extern uint64_t mg_lock_list_waits(mg_lock_table *t, int to);
 
 #endif							/* MG_CORE_LOCK_TABLE_INT_H */

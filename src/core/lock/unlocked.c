@@ -46,15 +46,15 @@ is_kept_by_another(mg_lock_table *t, int member, mg_key key, uint64_t request)
 }
 
 static bool
-is_locked_by_another(const mg_lock_table *t, int member, mg_key key)
+is_locked_by_another(mg_lock_table *t, int member, mg_key key)
 {
-	return mg_lock_is_wanted(mg_lock_object_find(t, MG_LOCK_ROW, mg_key_get_hash(key)), member,
+	return mg_lock_is_wanted(t, mg_lock_object_find(t, MG_LOCK_ROW, mg_key_get_hash(key)), member,
 							 mode_of(mg_key_get_strength(key)));
 }
 
 /* Is the key the mark of a table whose rows another member has locked by an escalation? */
 static bool
-is_escalated_by_another(const mg_lock_table *t, int member, mg_key key)
+is_escalated_by_another(mg_lock_table *t, int member, mg_key key)
 {
 	for (int strength = MG_KEY_KEY_SHARE; t->n_escalations > 0 && strength <= MG_KEY_UPDATE;
 		 strength++)

@@ -30,23 +30,26 @@ add_wait(listing *list, const mg_lock *lock, const mg_lock *blocker)
 static void
 add_plain_waits(listing *list, const mg_lock *lock)
 {
-	const mg_lock *first = mg_lock_blocker(lock);
+	const mg_lock *first = mg_lock_blocker(list->table, lock);
 
 	if (first != NULL && !first->granted)
 		add_wait(list, lock, first);
-	for (const mg_lock *other = lock->object->first; other != NULL; other = other->next)
-		if (mg_lock_is_held_up_by(lock, other))
-			add_wait(list, lock, other);
+	MG_FOR_EACH_CLASS(list->table, head, lock->object)
+	{
+		if (!head->granted || !mg_lock_conflicts_with_class(lock, head))
+			continue;
+		MG_FOR_EACH_IN_CLASS(list->table, holder, head)
+			if (mg_lock_awaits_holder(lock, holder))
+				add_wait(list, lock, holder);
+	}
 }
 
 static void
 add_escalation_waits(listing *list, const mg_lock *lock)
 {
-	const mg_lock *other = mg_escalation_queue(list->table, lock);
-
-	for (; other != NULL; other = other->next)
-		if (mg_escalation_is_blocked_by(list->table, lock, other))
-			add_wait(list, lock, other);
+	MG_FOR_EACH_RIVAL(list->table, other, lock)
+		if (mg_escalation_is_blocked_by(list->table, lock, other.lock))
+			add_wait(list, lock, other.lock);
 }
 
 uint64_t
@@ -54,12 +57,13 @@ mg_lock_list_waits(mg_lock_table *t, int to)
 {
 	listing		list = {.table = t,.to = to};
 
-	for (const mg_locker *locker = t->first_waiting; locker != NULL; locker = locker->next)
+	MG_FOR_EACH_WAITER(t, locker)
 	{
-		const mg_lock *lock = locker->locks[locker->n_granted];
+		const mg_lock *lock = mg_locker_awaited(locker);
 
-		MG_ASSERT(locker->waits && locker->n_granted < locker->n);
-		if (lock->object == NULL)
+		if (list.n > MG_LOCK_LIST_MAX)
+			break;
+		if (lock == NULL)
 			continue;
 		if ((lock->op.flags & MG_LOCK_NOWAIT) == 0)
 			add_plain_waits(&list, lock);
