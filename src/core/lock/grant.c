@@ -157,7 +157,7 @@ next_waiting_head(mg_lock_table *t, const mg_lock_object *object, uint64_t after
 	return next;
 }
 
-/* Advances the heads of the object's waiters in order of arrival, until the object changes again. */
+/* Advances the heads of the object's waiters in order of arrival, until it changes again. */
 static void
 advance_waiters(mg_lock_table *t, mg_lock_object *object)
 {

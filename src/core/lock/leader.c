@@ -433,7 +433,8 @@ mg_lock_leader_receive(mg_node *node, mg_member_id from, mg_reader *r)
 	if ((int64_t) h.lease_us > leader->fence_us)
 		leader->fence_us = (int64_t) h.lease_us;
 	mg_lock_channel_open(&s->channel, r, node->now_us);
-	while (s->backlog.n - s->n_taken < MG_LOCK_QUEUE_MAX && mg_lock_channel_next(&s->channel, r, &op))
+	while (s->backlog.n - s->n_taken < MG_LOCK_QUEUE_MAX &&
+		   mg_lock_channel_next(&s->channel, r, &op))
 	{
 		if (s->backlog.n > 0 || is_busy(node, s))
 		{

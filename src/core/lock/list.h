@@ -14,7 +14,8 @@ typedef struct mg_list
 	struct mg_list *next;
 } mg_list;
 
-#define MG_LIST_ITEM(type, field, link) ((type *) (void *) ((char *) (link) - offsetof(type, field)))
+#define MG_LIST_ITEM(type, field, link) \
+	((type *) (void *) ((char *) (link) - offsetof(type, field)))
 
 static inline void
 mg_list_init(mg_list *list)

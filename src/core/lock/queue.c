@@ -132,7 +132,8 @@ mg_locker_holding(mg_lock_table *t, const mg_locker *locker, const mg_lock_objec
 
 			if (lock->object != object || lock->locker != locker || !lock->granted)
 				continue;
-			holding.modes |= is_escalation || is_barrier(lock) ? MG_HELD_PASSES : 1 << lock->op.mode;
+			holding.modes |= is_escalation || is_barrier(lock) ?
+				MG_HELD_PASSES : 1 << lock->op.mode;
 			if (!is_escalation && (holding.first == NULL || lock->since < holding.first->since))
 				holding.first = lock;
 		}

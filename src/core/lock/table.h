@@ -75,7 +75,7 @@ extern void mg_lock_table_prefetch(const mg_lock_table *t, mg_reader ops);
 /* Is a release of the member unfinished, or has it used its steps of this round? */
 extern bool mg_lock_table_is_busy(const mg_lock_table *t, int member);
 
-/* Returns false if the operation is not one that a member may send.  The member must not be busy. */
+/* The member must not be busy.  Returns false if no member may send such an operation. */
 extern bool mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op);
 
 /*

@@ -367,7 +367,7 @@ extern void mg_lock_let_pass(mg_lock_table *t, mg_lock *lock);
 typedef struct mg_holding
 {
 	mg_lock    *first;			/* the earliest that is no escalation, or NULL */
-	uint16_t	modes;			/* a bit for each mode; MG_HELD_PASSES for a barrier or escalation */
+	uint16_t	modes;			/* their modes; MG_HELD_PASSES for a barrier or an escalation */
 } mg_holding;
 
 /* The object may be NULL. */
@@ -547,7 +547,7 @@ extern const mg_lock *mg_escalation_blocker(mg_lock_table *t, const mg_lock *loc
 
 /* ---- waits.c ---- */
 
-/* Sends the entries of MG_LIST_WAITS to a member.  Returns their number, or more if it omits some. */
+/* Sends the entries of MG_LIST_WAITS.  Returns their number, or more if it omits some. */
 extern uint64_t mg_lock_list_waits(mg_lock_table *t, int to);
 
 #endif							/* MG_CORE_LOCK_TABLE_INT_H */
