@@ -55,8 +55,8 @@ mg_curve_be_server(void *context, void *socket, const uint8_t secret[MG_KEY_BYTE
 		return NULL;
 	if (zmq_setsockopt(doorman, ZMQ_LINGER, &none, sizeof(none)) == 0 &&
 		zmq_bind(doorman, DOORMAN_ENDPOINT) == 0 &&
-		zmq_setsockopt(socket, ZMQ_CURVE_SERVER, &on, sizeof(on)) == 0 &&
-		set_key(socket, ZMQ_CURVE_SECRETKEY, secret) &&
+		(secret == NULL || (zmq_setsockopt(socket, ZMQ_CURVE_SERVER, &on, sizeof(on)) == 0 &&
+							set_key(socket, ZMQ_CURVE_SECRETKEY, secret))) &&
 		zmq_setsockopt(socket, ZMQ_ZAP_DOMAIN, DOMAIN, strlen(DOMAIN)) == 0)
 		return doorman;
 	saved = errno;
@@ -108,17 +108,41 @@ answer(void *doorman, const char *bytes, size_t len, bool more)
 		;
 }
 
+/* Returns the number of parts, or 0 if there is no question.  Surplus parts go into the last one. */
+static int
+read_question(void *doorman, part asked[ASKED_PARTS + 1])
+{
+	int			n = 0;
+
+	asked[ASKED_NUMBER].len = 0;
+	for (bool more = true; more; n++)
+		if (!next_part(doorman, &asked[n < ASKED_PARTS ? n : ASKED_PARTS], &more))
+			return 0;
+	return n;
+}
+
+/* Version, number, status, text, User-Id, nothing else.  A "user_id" of NULL refuses the client. */
+static void
+send_reply(void *doorman, const part *number, const char *user_id)
+{
+	answer(doorman, "1.0", 3, true);
+	answer(doorman, number->bytes, (size_t) number->len, true);
+	answer(doorman, user_id != NULL ? "200" : "400", 3, true);
+	answer(doorman, "", 0, true);
+	answer(doorman, user_id != NULL ? user_id : "", user_id != NULL ? strlen(user_id) : 0, true);
+	answer(doorman, "", 0, false);
+}
+
 bool
 mg_curve_answer(void *doorman, const mg_credentials *credentials, const mg_known_peer **known,
 				char address[MG_ADDRESS_BYTES_MAX])
 {
-	part		asked[ASKED_PARTS + 1]; /* what there is beyond them goes into the last one */
+	part		asked[ASKED_PARTS + 1];
 	char		key[MG_KEY_TEXT_BYTES] = "";
-	int			n = 0;
+	int			n = read_question(doorman, asked);
 
-	for (bool more = true; more; n++)
-		if (!next_part(doorman, &asked[n < ASKED_PARTS ? n : ASKED_PARTS], &more))
-			return false;
+	if (n == 0)
+		return false;
 	*known = NULL;
 	address[0] = '\0';
 	if (n == ASKED_PARTS && asked[ASKED_KEY].len == MG_KEY_BYTES &&
@@ -128,13 +152,17 @@ mg_curve_answer(void *doorman, const mg_credentials *credentials, const mg_known
 		*known = mg_credentials_find(credentials, key);
 		snprintf(address, MG_ADDRESS_BYTES_MAX, "%.*s", asked[ASKED_ADDRESS].len, asked[ASKED_ADDRESS].bytes);
 	}
+	send_reply(doorman, &asked[ASKED_NUMBER], *known != NULL ? key : NULL);
+	return true;
+}
 
-	/* Version, number, status, text, User-Id, nothing else. */
-	answer(doorman, "1.0", 3, true);
-	answer(doorman, asked[ASKED_NUMBER].bytes, n > ASKED_NUMBER ? (size_t) asked[ASKED_NUMBER].len : 0, true);
-	answer(doorman, *known != NULL ? "200" : "400", 3, true);
-	answer(doorman, "", 0, true);
-	answer(doorman, key, *known != NULL ? strlen(key) : 0, true);
-	answer(doorman, "", 0, false);
+bool
+mg_curve_answer_keyless(void *doorman, bool (*admits) (void *arg), void *arg)
+{
+	part		asked[ASKED_PARTS + 1];
+
+	if (read_question(doorman, asked) == 0)
+		return false;
+	send_reply(doorman, &asked[ASKED_NUMBER], admits(arg) ? "" : NULL);
 	return true;
 }

@@ -20,6 +20,7 @@ extern bool mg_curve_be_client(void *socket, const uint8_t secret[MG_KEY_BYTES],
 /*
  * Makes a socket that will be bound a server, and returns the doorman, a socket to be
  * closed after it; NULL: errno says why.  Without a doorman ZeroMQ lets everybody in.
+ * If "secret" is NULL, the server uses no keys, but still asks the doorman.
  */
 extern void *mg_curve_be_server(void *context, void *socket, const uint8_t secret[MG_KEY_BYTES]);
 
@@ -30,5 +31,8 @@ extern void *mg_curve_be_server(void *context, void *socket, const uint8_t secre
  */
 extern bool mg_curve_answer(void *doorman, const mg_credentials *credentials, const mg_known_peer **known,
 							char address[MG_ADDRESS_BYTES_MAX]);
+
+/* The same for a server without keys.  "admits" is called after the question has been read. */
+extern bool mg_curve_answer_keyless(void *doorman, bool (*admits) (void *arg), void *arg);
 
 #endif							/* MG_HOST_CURVE_H */

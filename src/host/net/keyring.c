@@ -207,7 +207,9 @@ mg_keyring_stranger(mg_keyring *k, const char *address)
 	char		line[MG_ADDRESS_BYTES_MAX + 100];
 
 	k->stats->strangers++;
-	snprintf(line, sizeof(line), "a connection from %s was refused: its key is not in this node's list or has expired", address);
+	snprintf(line, sizeof(line), "a connection from %s was refused: %s", address,
+			 k->in_use ? "its key is not in this node's list or has expired" :
+			 "without keys, it must come from this server's system user");
 	(void) k->say(k->arg, line);
 }
 
@@ -310,7 +312,13 @@ mg_keyring_failed(mg_keyring *k, int peer, mg_mishap mishap)
 
 	if (mishap == MG_MISHAP_REFUSED)
 	{
-		complain(k, peer, "refuses this node: this node's key is not in its list or has expired");
+		complain(k, peer, k->in_use ? "refuses this node: this node's key is not in its list or has expired" :
+				 "refuses this node: without keys, both must run as the same system user");
+		return MG_RETRY_LATER;
+	}
+	if (mishap == MG_MISHAP_OTHER_USER)
+	{
+		complain(k, peer, "is not used: without keys, it must belong to this server's system user");
 		return MG_RETRY_LATER;
 	}
 	if (mishap == MG_MISHAP_BROKEN || (mishap == MG_MISHAP_CLOSED && !k->in_use))

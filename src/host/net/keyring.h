@@ -48,7 +48,7 @@ extern bool mg_keyring_has_ends(const mg_keyring *k);	/* false: no key will expi
 /* True, once: the key that this slot has named is no longer known, so its connection has to end. */
 extern bool mg_keyring_take_cut(mg_keyring *k, int peer);
 
-/* A client from that address was refused, because its key is not known. */
+/* A client from that address was refused, because its key is not known, or without keys for its user. */
 extern void mg_keyring_stranger(mg_keyring *k, const char *address);
 
 /* A slot gets an address, or loses it. */
@@ -78,7 +78,8 @@ typedef enum mg_mishap
 	MG_MISHAP_CLOSED,			/* without a word: as by a server with another key, or by one that ends */
 	MG_MISHAP_WRONG,			/* bytes that the protocol does not allow */
 	MG_MISHAP_FOREIGN,			/* only one end has keys, or the other end is no node */
-	MG_MISHAP_REFUSED			/* the server does not know this node's key */
+	MG_MISHAP_REFUSED,			/* the server does not know this node's key, or refuses its user */
+	MG_MISHAP_OTHER_USER		/* without keys: the server is not a process of the permitted user */
 } mg_mishap;
 
 typedef enum mg_retry

@@ -103,6 +103,8 @@ struct mg_plain
 	size_t		frame_bytes_max;
 	mg_tcp_limits limits;
 	uint64_t	identity;
+	bool		checks_user;	/* the sockets of peers must belong to "user" */
+	uid_t		user;
 	mg_transport_stats *stats;
 	mg_keyring *keyring;
 	const mg_credentials *known;	/* the keyring's; NULL: no keys are in use */
@@ -417,6 +419,8 @@ hear_peer(mg_plain *p, outgoing *o)
 
 	if (!shake_hands(&o->zmtp, o->fd, &step))
 		handshake_failed(p, o, o->zmtp.state == MG_ZMTP_WELCOME ? MG_MISHAP_CLOSED : MG_MISHAP_BROKEN);
+	else if (step == MG_ZMTP_DONE && p->checks_user && !mg_tcp_peer_is_user(o->fd, p->user))
+		handshake_failed(p, o, MG_MISHAP_OTHER_USER);
 	else if (step == MG_ZMTP_DONE)
 	{
 		mg_keyring_linked(p->keyring, (int) (o - p->peers));
@@ -603,6 +607,15 @@ accept_one(mg_plain *p)
 		if (errno != EINTR && errno != ECONNABORTED && errno != EAGAIN && errno != EWOULDBLOCK &&
 			watch_at_door(p, EPOLL_CTL_MOD, p->listener, DOOR_LISTENER, 0))
 			p->listen_at_us = mg_clock_monotonic_us() + LISTEN_AGAIN_US;
+		return;
+	}
+	if (p->checks_user && !mg_tcp_peer_is_user(fd, p->user))
+	{
+		char		address[MG_ADDRESS_BYTES_MAX];
+
+		mg_tcp_peer_address(fd, address);
+		mg_keyring_stranger(p->keyring, address);
+		close(fd);
 		return;
 	}
 	i = make_room(p);
@@ -906,6 +919,8 @@ mg_plain_open(const mg_plain_config *config, char reason[MG_REASON_BYTES_MAX])
 	p->number = config->number;
 	p->frame_bytes_max = config->frame_bytes_max;
 	p->limits = config->limits;
+	p->checks_user = config->only_user != NULL;
+	p->user = p->checks_user ? *config->only_user : 0;
 	p->identity = config->identity;
 	p->stats = config->stats;
 	p->keyring = config->keyring;

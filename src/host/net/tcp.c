@@ -4,6 +4,9 @@
 #include "host/net/tcp.h"
 
 #include <errno.h>
+#include <linux/inet_diag.h>
+#include <linux/netlink.h>
+#include <linux/sock_diag.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -131,4 +134,86 @@ mg_tcp_peer_address(int fd, char address[MG_ADDRESS_BYTES_MAX])
 	if (getpeername(fd, (struct sockaddr *) &from, &len) != 0 ||
 		getnameinfo((struct sockaddr *) &from, len, address, MG_ADDRESS_BYTES_MAX, NULL, 0, NI_NUMERICHOST) != 0)
 		strcpy(address, "an unknown address");
+}
+
+/* Returns the port, in network byte order, and copies the address.  0: it is no IP socket. */
+static uint16_t
+split_address(const struct sockaddr_storage *from, uint32_t address[4])
+{
+	const struct sockaddr_in *v4 = (const struct sockaddr_in *) from;
+	const struct sockaddr_in6 *v6 = (const struct sockaddr_in6 *) from;
+
+	if (from->ss_family == AF_INET)
+	{
+		memcpy(address, &v4->sin_addr, sizeof(v4->sin_addr));
+		return v4->sin_port;
+	}
+	if (from->ss_family != AF_INET6)
+		return 0;
+	memcpy(address, &v6->sin6_addr, sizeof(v6->sin6_addr));
+	return v6->sin6_port;
+}
+
+int
+mg_tcp_local_port(int fd)
+{
+	struct sockaddr_storage own;
+	socklen_t	len = sizeof(own);
+	uint32_t	address[4];
+
+	return getsockname(fd, (struct sockaddr *) &own, &len) == 0 ? ntohs(split_address(&own, address)) : 0;
+}
+
+/* Looks up one TCP socket of this network namespace; see sock_diag(7). */
+static bool
+find_socket(uint8_t family, const struct inet_diag_sockid *id, struct inet_diag_msg *found)
+{
+	struct
+	{
+		struct nlmsghdr header;
+		struct inet_diag_req_v2 body;
+	}			request = {
+		.header = {.nlmsg_len = sizeof(request),.nlmsg_type = SOCK_DIAG_BY_FAMILY,.nlmsg_flags = NLM_F_REQUEST},
+		.body = {.sdiag_family = family,.sdiag_protocol = IPPROTO_TCP,.idiag_states = UINT32_MAX,.id = *id}
+	};
+	struct
+	{
+		struct nlmsghdr header;
+		struct inet_diag_msg body;
+	}			reply;
+	int			fd = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_SOCK_DIAG);
+	bool		ok;
+
+	if (fd < 0)
+		return false;
+
+	/* The kernel has queued its reply when send() returns. */
+	ok = send(fd, &request, sizeof(request), 0) == (ssize_t) sizeof(request) &&
+		recv(fd, &reply, sizeof(reply), 0) == (ssize_t) sizeof(reply) &&
+		reply.header.nlmsg_type == SOCK_DIAG_BY_FAMILY;
+	close(fd);
+	if (ok)
+		*found = reply.body;
+	return ok;
+}
+
+bool
+mg_tcp_peer_is_user(int fd, uid_t user)
+{
+	struct sockaddr_storage own;
+	struct sockaddr_storage peer;
+	socklen_t	own_len = sizeof(own);
+	socklen_t	peer_len = sizeof(peer);
+	struct inet_diag_sockid id = {.idiag_cookie = {INET_DIAG_NOCOOKIE, INET_DIAG_NOCOOKIE}};
+	struct inet_diag_msg found;
+
+	if (getsockname(fd, (struct sockaddr *) &own, &own_len) != 0 ||
+		getpeername(fd, (struct sockaddr *) &peer, &peer_len) != 0)
+		return false;
+	id.idiag_sport = split_address(&peer, id.idiag_src);
+	id.idiag_dport = split_address(&own, id.idiag_dst);
+
+	/* The lookup falls back to a listener, and a socket without a descriptor has no owner. */
+	return find_socket((uint8_t) own.ss_family, &id, &found) && found.idiag_state == TCP_ESTABLISHED &&
+		found.idiag_inode != 0 && found.idiag_uid == user;
 }

@@ -5,6 +5,8 @@
 #ifndef MG_HOST_TCP_H
 #define MG_HOST_TCP_H
 
+#include <sys/types.h>
+
 #include "host/net/endpoint.h"
 
 #define MG_TCP_BACKLOG	512		/* connections that wait in the kernel until they are accepted */
@@ -44,6 +46,15 @@ extern bool mg_tcp_is_stalled(int fd);
 
 /* Of a socket that has become writable behind connect(). */
 extern bool mg_tcp_is_connected(int fd);
+
+/*
+ * Is the other end of this connection a socket on this machine that this user has opened?  False
+ * also if it is closed or not accepted yet, or if the kernel does not tell.
+ */
+extern bool mg_tcp_peer_is_user(int fd, uid_t user);
+
+/* The local port of a socket; 0 for any other descriptor. */
+extern int	mg_tcp_local_port(int fd);
 
 /* The other end, for the log. */
 extern void mg_tcp_peer_address(int fd, char address[MG_ADDRESS_BYTES_MAX]);

@@ -140,7 +140,8 @@ open_names(mg_transport *t, mg_resolve_fn look_up)
 }
 
 static mg_status
-open_carrier(mg_transport *t, bool is_plain, const mg_host_port *at, char reason[MG_REASON_BYTES_MAX])
+open_carrier(mg_transport *t, bool is_plain, const uid_t *only_user, const mg_host_port *at,
+			 char reason[MG_REASON_BYTES_MAX])
 {
 	uint64_t	identity;
 
@@ -159,6 +160,7 @@ open_carrier(mg_transport *t, bool is_plain, const mg_host_port *at, char reason
 			.frame_bytes_max = t->frame_bytes_max,
 			.limits = t->limits,
 			.identity = identity,
+			.only_user = only_user,
 			.keyring = t->keyring,
 			.stats = &t->stats
 		};
@@ -174,6 +176,7 @@ open_carrier(mg_transport *t, bool is_plain, const mg_host_port *at, char reason
 			.frame_bytes_max = t->frame_bytes_max,
 			.limits = t->limits,
 			.identity = identity,
+			.only_user = only_user,
 			.keyring = t->keyring,
 			.stats = &t->stats
 		};
@@ -222,7 +225,7 @@ mg_transport_open(const mg_transport_config *config, mg_transport **out,
 	if (!open_names(t, config->look_up))
 		snprintf(reason, MG_REASON_BYTES_MAX, "could not create a file descriptor: %s", strerror(errno));
 	else
-		status = open_carrier(t, config->plain, &at, reason);
+		status = open_carrier(t, config->plain, config->credentials == NULL ? config->only_user : NULL, &at, reason);
 	if (status != MG_OK)
 	{
 		int			saved = errno;
@@ -592,7 +595,7 @@ mg_transport_rekey(mg_transport *t, const uint8_t secret[MG_KEY_BYTES], char rea
 	mg_keyring_set_secret(t->keyring, secret);
 	t->plain = NULL;
 	t->zeromq = NULL;
-	status = open_carrier(t, is_plain, &t->listen, reason);
+	status = open_carrier(t, is_plain, NULL, &t->listen, reason);
 	for (int i = 0; status == MG_OK && i < MG_TRANSPORT_PEERS_MAX; i++)
 	{
 		if (t->peers[i].up)

@@ -22,12 +22,15 @@
  *
  * If the listen address has a host name, the listener follows that name to a new address.
  *
- * Without credentials a process reads frames from anybody who reaches the port.
+ * Without credentials a process reads frames from anybody who reaches the port, unless
+ * only_user is set.
  * With them every connection is encrypted, and both ends prove that they have a key
  * that the other one knows (CURVE of ZeroMQ).  The bytes are to be checked all the same.
  */
 #ifndef MG_HOST_TRANSPORT_H
 #define MG_HOST_TRANSPORT_H
+
+#include <sys/types.h>
 
 #include "core/base.h"
 #include "host/net/credentials.h"
@@ -45,6 +48,7 @@ typedef struct mg_transport_config
 	int64_t		silence_ms;		/* the longest timeout of the owner's failure detector; at least 5 s are used */
 	mg_resolve_fn look_up;		/* NULL: the system's (tests have others) */
 	const mg_credentials *credentials;	/* copied; NULL: none are in use */
+	const uid_t *only_user;		/* copied; without credentials, only this user's sockets on this machine are peers; NULL: all */
 	bool		plain;			/* plain sockets instead of ZeroMQ's */
 	void		(*log) (const char *line);	/* what happens to names and keys, from mg_transport_links, a line a second at most; NULL: nobody wants to know */
 } mg_transport_config;

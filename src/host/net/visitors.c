@@ -9,6 +9,8 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 
+#include "core/base.h"
+
 #define FRAMES_UNDER_WAY_MAX	8	/* of the largest size, on all connections together */
 
 /* 0: it is no socket (any more). */
@@ -118,4 +120,49 @@ mg_visitors_look(mg_visitors *v, size_t frame_bytes_max)
 			i++;
 		}
 	}
+}
+
+bool
+mg_intruders_remain(mg_intruders *intruders)
+{
+	size_t		kept = 0;
+
+	for (size_t i = 0; i < intruders->n; i++)
+		if (socket_of(intruders->list[i].fd) == intruders->list[i].socket)
+			intruders->list[kept++] = intruders->list[i];
+	intruders->n = kept;
+	return kept > 0;
+}
+
+bool
+mg_intruders_catch(mg_intruders *intruders, int fd, int port, uid_t user,
+				   char address[MG_ADDRESS_BYTES_MAX])
+{
+	uint64_t	socket = socket_of(fd);
+
+	/* If the descriptor has been closed or reused, the connection can do no harm. */
+	if (socket == 0 || mg_tcp_local_port(fd) != port || mg_tcp_peer_is_user(fd, user) ||
+		socket_of(fd) != socket)
+		return false;
+	mg_tcp_peer_address(fd, address);
+	(void) shutdown(fd, SHUT_RDWR);
+	if (intruders->n == intruders->cap)
+		(void) mg_intruders_remain(intruders);
+	if (intruders->n == intruders->cap)
+	{
+		size_t		cap = intruders->cap * 2 + 1;
+
+		intruders->list = mg_realloc(intruders->list, cap * sizeof(intruders->list[0]));
+		intruders->cap = cap;
+	}
+	intruders->list[intruders->n].fd = fd;
+	intruders->list[intruders->n++].socket = socket;
+	return true;
+}
+
+void
+mg_intruders_free(mg_intruders *intruders)
+{
+	mg_free(intruders->list);
+	*intruders = (mg_intruders) {0};
 }

@@ -23,6 +23,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "host/net/tcp.h"
+
 #define MG_VISITORS_SILENT_MAX	256
 #define MG_VISITORS_MAX			320	/* with those that have spoken */
 #define MG_VISITORS_LOOK_MS		250	/* how often mg_visitors_look is to be called */
@@ -49,5 +51,28 @@ extern void mg_visitors_heard(mg_visitors *v, int fd);
 
 /* When all messages that are whole have been taken.  Cuts those whose message has no end. */
 extern void mg_visitors_look(mg_visitors *v, size_t frame_bytes_max);
+
+/* Connections of other users that ZeroMQ may not have closed yet.  All zero is the empty list. */
+typedef struct mg_intruders
+{
+	size_t		n;
+	size_t		cap;			/* at most twice the limit on descriptors */
+	struct
+	{
+		int			fd;
+		uint64_t	socket;		/* as in mg_visitors */
+	}		   *list;
+} mg_intruders;
+
+/*
+ * Shuts down and lists a connection to this port, unless its other end is known to belong to the
+ * user.  Returns true if it has done so, and sets "address" for the log.
+ */
+extern bool mg_intruders_catch(mg_intruders *intruders, int fd, int port, uid_t user,
+							   char address[MG_ADDRESS_BYTES_MAX]);
+
+/* Forgets the connections that are closed.  Returns true if one is still open. */
+extern bool mg_intruders_remain(mg_intruders *intruders);
+extern void mg_intruders_free(mg_intruders *intruders);
 
 #endif							/* MG_HOST_VISITORS_H */

@@ -29,6 +29,11 @@
  * own (ZAP, RFC 27), which is answered in mg_zeromq_event.  host/net/keyring.h says which
  * key a DEALER names for its server, and what follows from a failure.
  *
+ * Users.  Without keys, the same question holds each handshake until the owner of its socket has
+ * been checked.  The question does not name the connection, so all are refused while one of another
+ * user is open.  That one is shut down at once, and a member tries again.  A check of each frame's
+ * descriptor would not do, because ZeroMQ may have reused it by then.
+ *
  * ZeroMQ's I/O thread inherits a full signal mask: in PostgreSQL's worker
  * signals belong to the main thread.
  */
@@ -87,6 +92,8 @@ struct mg_zeromq
 	size_t		frame_bytes_max;
 	mg_tcp_limits limits;
 	uint64_t	identity;
+	bool		checks_user;	/* the sockets of peers must belong to "user" */
+	uid_t		user;
 	mg_transport_stats *stats;
 	mg_keyring *keyring;
 	void	   *context;
@@ -100,6 +107,7 @@ struct mg_zeromq
 	void	   *doorman;		/* REP: answers whether a client's key is known */
 	void	   *visits;			/* PAIR that hears who connects to the ROUTER */
 	mg_visitors visitors;
+	mg_intruders intruders;
 	uint32_t	opened;			/* slots so far: routing ids and the monitors' endpoints are never reused */
 	uint32_t	events;			/* monitors that have something to say */
 	bool		readable;		/* the ROUTER may have frames: asking it in vain costs two system calls */
@@ -239,9 +247,9 @@ open_door(mg_zeromq *z)
 
 	if (!open_monitor(z, z->router, VISITOR_EVENTS, NUMBER_VISITORS, &z->visits, &fd))
 		return false;
-	if (z->credentials == NULL)
+	if (z->credentials == NULL && !z->checks_user)
 		return true;
-	z->doorman = mg_curve_be_server(z->context, z->router, z->credentials->secret);
+	z->doorman = mg_curve_be_server(z->context, z->router, z->credentials != NULL ? z->credentials->secret : NULL);
 	return z->doorman != NULL && watch(z, z->doorman, NUMBER_DOORMAN, &fd);
 }
 
@@ -331,6 +339,8 @@ mg_zeromq_open(const mg_zeromq_config *config, char reason[MG_REASON_BYTES_MAX])
 	z->frame_bytes_max = config->frame_bytes_max;
 	z->limits = config->limits;
 	z->identity = config->identity;
+	z->checks_user = config->only_user != NULL;
+	z->user = z->checks_user ? *config->only_user : 0;
 	z->stats = config->stats;
 	z->keyring = config->keyring;
 	z->credentials = mg_keyring_credentials(z->keyring);
@@ -377,6 +387,7 @@ mg_zeromq_close(mg_zeromq *z)
 		close(z->timer);
 	if (z->look_timer >= 0)
 		close(z->look_timer);
+	mg_intruders_free(&z->intruders);
 	mg_free(z);
 }
 
@@ -547,16 +558,21 @@ try_again(mg_zeromq *z)
 		}
 }
 
+static mg_mishap
+mishap_of(uint16_t event, int32_t error)
+{
+	return event == ZMQ_EVENT_HANDSHAKE_FAILED_AUTH ? MG_MISHAP_REFUSED :
+		event == ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL ? MG_MISHAP_CLOSED :
+		error == ZMQ_PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH ? MG_MISHAP_FOREIGN : MG_MISHAP_WRONG;
+}
+
 /*
  * Behind an error of its protocol, and behind a refusal, ZeroMQ gives the address up.
  * A connection that was only closed it makes again by itself.
  */
 static void
-handshake_failed(mg_zeromq *z, int peer, uint16_t event, int32_t error)
+handshake_failed(mg_zeromq *z, int peer, mg_mishap mishap)
 {
-	mg_mishap	mishap = event == ZMQ_EVENT_HANDSHAKE_FAILED_AUTH ? MG_MISHAP_REFUSED :
-		event == ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL ? MG_MISHAP_CLOSED :
-		error == ZMQ_PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH ? MG_MISHAP_FOREIGN : MG_MISHAP_WRONG;
 	mg_retry	retry = mg_keyring_failed(z->keyring, peer, mishap);
 
 	if (retry == MG_RETRY_LATER || (retry == MG_RETRY_AT_ONCE && !redial(z, peer)))
@@ -581,7 +597,13 @@ next_change(mg_zeromq *z, int peer, bool *up)
 		*up = event == ZMQ_EVENT_HANDSHAKE_SUCCEEDED;
 		if ((event & FAILURE_EVENTS) != 0)
 		{
-			handshake_failed(z, peer, event, value);
+			handshake_failed(z, peer, mishap_of(event, value));
+			continue;
+		}
+
+		if (*up && z->checks_user && !mg_tcp_peer_is_user(slot->connection_fd, z->user))
+		{
+			handshake_failed(z, peer, MG_MISHAP_OTHER_USER);
 			continue;
 		}
 
@@ -636,10 +658,26 @@ count_visitors(mg_zeromq *z)
 	int32_t		fd;
 
 	while (next_event(z->visits, &event, &fd))
-		if (event == ZMQ_EVENT_ACCEPTED)
-			mg_visitors_came(&z->visitors, fd);
-		else
+	{
+		char		address[MG_ADDRESS_BYTES_MAX];
+
+		if (event != ZMQ_EVENT_ACCEPTED)
 			mg_visitors_left(&z->visitors, fd);
+		else if (z->checks_user && mg_intruders_catch(&z->intruders, fd, z->port, z->user, address))
+			mg_keyring_stranger(z->keyring, address);
+		else
+			mg_visitors_came(&z->visitors, fd);
+	}
+}
+
+/* ZeroMQ reports a connection before it asks about it, so the one in question is checked here at the latest. */
+static bool
+has_no_intruder(void *arg)
+{
+	mg_zeromq  *z = arg;
+
+	count_visitors(z);
+	return !mg_intruders_remain(&z->intruders);
 }
 
 /* The ROUTER is asked once more: what is whole and waits there belongs to no message without an end. */
@@ -658,7 +696,9 @@ answer_at_door(mg_zeromq *z)
 	const mg_known_peer *known;
 	char		address[MG_ADDRESS_BYTES_MAX];
 
-	while (mg_curve_answer(z->doorman, z->credentials, &known, address))
+	while (z->credentials == NULL && mg_curve_answer_keyless(z->doorman, has_no_intruder, z))
+		;
+	while (z->credentials != NULL && mg_curve_answer(z->doorman, z->credentials, &known, address))
 		if (known == NULL)
 			mg_keyring_stranger(z->keyring, address);
 }

@@ -27,6 +27,7 @@ typedef struct mg_zeromq_config
 	size_t		frame_bytes_max;
 	mg_tcp_limits limits;
 	uint64_t	identity;
+	const uid_t *only_user;		/* copied; the owner of all peers' sockets, or NULL for any */
 	mg_keyring *keyring;		/* borrowed; mg_zeromq_next_link notices when its list has changed */
 	mg_transport_stats *stats;	/* counts what is dropped */
 } mg_zeromq_config;

@@ -1,7 +1,7 @@
 /*
  * test_host_visitors.c - connections that say nothing, more than a process has room
  * for, at the port of one end; another end connects all the same.  One that goes on
- * and on is interrupted.
+ * and on is interrupted.  An end that is restricted to a user has no link with any other.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -28,11 +28,21 @@
 #define DEADLINE_US	limit_us(20000000)
 
 static bool plain;
+static char logged[4096];
+
+static void
+note_line(const char *line)
+{
+	size_t		len = strlen(logged);
+
+	snprintf(logged + len, sizeof(logged) - len, "%s\n", line);
+}
 
 static mg_transport *
-open_any(void)
+open_for(const uid_t *only_user)
 {
-	mg_transport_config config = {.listen = "127.0.0.1:0",.frame_bytes_max = FRAME_BYTES_MAX,.plain = plain};
+	mg_transport_config config = {.listen = "127.0.0.1:0",.frame_bytes_max = FRAME_BYTES_MAX,.plain = plain,
+	.only_user = only_user,.log = note_line};
 	mg_transport *t;
 	char		reason[MG_REASON_BYTES_MAX];
 
@@ -40,6 +50,12 @@ open_any(void)
 		fail_msg("%s", reason);
 	*end_of(NULL) = (end) {.t = t,.reads = true};
 	return t;
+}
+
+static mg_transport *
+open_any(void)
+{
+	return open_for(NULL);
 }
 
 /* Greets as a member would (ZMTP), so that no limit for the beginning ends it, and is silent from then on. */
@@ -208,12 +224,55 @@ a_message_without_an_end_ends_its_connection(void **state)
 	close_end(told);
 }
 
+/* Connects the ends, and waits until the link is up or the log has this text.  True if it is up. */
+static bool
+links_or_logs(mg_transport *from, mg_transport *to, const char *text)
+{
+	int64_t		deadline = mg_clock_monotonic_us() + DEADLINE_US;
+	link_log	links = {0};
+	char		address[64];
+
+	logged[0] = '\0';
+	snprintf(address, sizeof(address), "127.0.0.1:%d", mg_transport_port(to));
+	assert_int_equal(mg_transport_connect(from, 0, address), MG_OK);
+	for (; !links.up && strstr(logged, text) == NULL; poll(NULL, 0, 1))
+	{
+		assert_true(mg_clock_monotonic_us() < deadline);
+		take_links(from, &links);
+	}
+	return links.ups > 0;
+}
+
+static void
+only_the_permitted_user_has_a_link(void **state)
+{
+	uid_t		own = geteuid();
+	uid_t		other = own + 1;
+	mg_transport *first = open_for(&own);
+	mg_transport *second = open_for(&own);
+	mg_transport *foreign = open_for(&other);
+
+	(void) state;
+	assert_true(links_or_logs(first, second, "without keys"));
+	assert_int_equal(mg_transport_send(first, 0, "x", 1), MG_OK);
+	expect_frame(second);
+
+	assert_false(links_or_logs(foreign, first, "is not used: without keys"));
+	assert_int_equal(mg_transport_send(foreign, 0, "x", 1), MG_E_NOT_FOUND);
+	assert_false(links_or_logs(second, foreign, "was refused: without keys"));
+	assert_int_equal(mg_transport_send(second, 0, "x", 1), MG_E_NOT_FOUND);
+	close_end(first);
+	close_end(second);
+	close_end(foreign);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_silent_crowd_keeps_nobody_out),
 		cmocka_unit_test(a_message_without_an_end_ends_its_connection),
+		cmocka_unit_test(only_the_permitted_user_has_a_link),
 	};
 	int			failed = 0;
 
