@@ -60,6 +60,7 @@
 #include "bgworkers/verifier.h"
 #include "bgworkers/worker.h"
 #include "bgworkers/workers.h"
+#include "core/address.h"
 #include "core/pool.h"
 #include "core/release.h"
 #include "host/log/aside.h"
@@ -206,11 +207,13 @@ open_host(void)
 		.sync = enableFsync,
 		.recent = mgrepl_recent
 	};
+	uid_t		user = geteuid();
 	mg_transport_config net = {
 		.listen = mgrepl_listen_address,
 		.frame_bytes_max = MG_FRAME_BYTES_MAX,
 		.silence_ms = Max(mgrepl_inactive_timeout_ms, mgrepl_wan_inactive_timeout_ms),
 		.credentials = mgrepl_provider_read_keys(&credentials) ? &credentials : NULL,
+		.only_user = mgrepl_key_file[0] == '\0' && mg_address_is_loopback(mgrepl_listen_address) ? &user : NULL,
 		.plain = mgrepl_transport == MG_TRANSPORT_PLAIN,
 		.log = log_network
 	};
