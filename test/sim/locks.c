@@ -11,12 +11,16 @@
  *
  * A choice skips a row only if another session has held or requested it since the choice began, or
  * has held it until a commit after the one that the choice names.  Nothing excuses an exception.
+ *
+ * The rows of a batch must pass the same checks as any other row lock.  Their sessions act as
+ * pg/lock/batch_rows.c does.
  */
 #include "sim/sim.h"
 
 #include "core/keytable.h"
 #include "core/lock/keeper.h"
 #include "core/lock/locks.h"
+#include "core/lock/notice_filter.h"
 
 #define SESSIONS		3
 #define HELD_MAX		8
@@ -27,6 +31,8 @@
 #define TENANT_TABLE	(TABLES - 1)	/* here each host prefers one prefix */
 #define PREFIX_ROWS		3
 #define KEEPER_SETS		2		/* so few that a host forgets scopes, and rows share holes */
+#define FILTER_CELLS	4		/* so few that rows without a notice are verified too */
+#define BATCH_STEP_ROWS	3		/* the most that a batch adds at once */
 #define KEY_STEP		4		/* a writeset has the strength in the low bits of a key */
 #define KEYS			(KEY_STEP * TABLES * (ROWS + 1) + 3)	/* 0: DDL; the last two: advisory */
 #define SUSPICIONS_MAX	256
@@ -47,6 +53,18 @@ typedef struct session
 	mg_seqno	seen;			/* ... with this seqno */
 	int64_t		wants_us;		/* in a scene: since then it tries to get its lock; or 0 */
 	mg_lock_ops unsent;
+
+	/*
+	 * In "locks", a row of its batch has the type MG_LOCK_ROWS, and its position as "value".  A
+	 * batch lock has the filter's generation at its request as "pid".
+	 */
+	bool		has_batch;		/* it has requested a batch lock since it last released all */
+	bool		verifies;		/* its open request is a verification */
+	uint32_t	n_rows;
+	uint32_t	first_unsent;	/* position of unsent_rows[0] */
+	uint32_t	n_unsent;
+	bool		is_cut;			/* the provider has rows from that position on */
+	mg_batch_row unsent_rows[HELD_MAX];
 } session;
 
 typedef struct lock_host
@@ -56,6 +74,7 @@ typedef struct lock_host
 	uint64_t	generation;
 	int64_t		fenced_until_us;
 	mg_keeper  *keeper;
+	mg_notice_filter *filter;
 	int			n_holes;		/* that the leader has opened in this session, and not filled */
 	uint64_t	strong_modes[MG_TABLE_STATES];
 	mg_seqno	strong_after[MG_TABLE_STATES];
@@ -138,6 +157,8 @@ strengths_of(const mg_lock_op *lock)
 static bool
 locks_conflict(const mg_lock_op *a, const mg_lock_op *b)
 {
+	if (a->kind == MG_LOCK_BATCH || b->kind == MG_LOCK_BATCH)
+		return false;
 	if (mg_lock_is_narrow_escalation(a) || mg_lock_is_narrow_escalation(b))
 		return a->table == b->table && mg_lock_strengths_conflict(strengths_of(a), strengths_of(b));
 	return a->key == b->key && mg_lock_modes_conflict(a->mode, b->mode);
@@ -342,6 +363,26 @@ send_op(world *w, int host, session *s, mg_lock_op op)
 	host_wake(w, &w->hosts[host], between(w, 1, 100));
 }
 
+/* Removes the rows of the batch from the session's lock at "first" on. */
+static void
+cut_rows(world *w, int host, session *s, int first)
+{
+	while (first < s->n && s->locks[first].type != MG_LOCK_ROWS)
+		first++;
+	if (first == s->n)
+		return;
+	s->n_rows = (uint32_t) s->locks[first].value;
+	if (s->n_rows >= s->first_unsent)
+	{
+		s->n_unsent = s->n_rows - s->first_unsent;
+		return;
+	}
+	s->first_unsent = s->n_rows;
+	s->n_unsent = 0;
+	s->is_cut = w->locks->hosts[host].is_due = true;
+	host_wake(w, &w->hosts[host], between(w, 1, 100));
+}
+
 static void
 release_from(world *w, int host, session *s, int first)
 {
@@ -353,13 +394,23 @@ release_from(world *w, int host, session *s, int first)
 	if (first == s->n)
 		return;
 	note_ended(w, s, first);
-	s->chooses = false;
-	release.tag = s->locks[first].tag;
+	s->chooses = s->verifies = false;
+	release.tag = first == 0 && s->has_batch ? 0 : s->locks[first].tag;
+	if (release.tag == 0)
+	{
+		s->has_batch = false;
+		s->n_rows = 0;
+	}
+	else
+		cut_rows(w, host, s, first);
 	release.key = commits ? mg_node_delivered(h->node) : 0;
 	for (int k = first; k < s->n_granted && h->running && h->node != NULL; k++)
 	{
 		uint64_t	name = name_of(&s->locks[k]);
 
+		/* No commit lies under a row that is cut. */
+		if (s->locks[k].kind == MG_LOCK_BATCH || (s->locks[k].type == MG_LOCK_ROWS && first > 0))
+			continue;
 		w->locks->released[name].by = (witness) {host, s->resets[k]};
 		w->locks->released[name].lock = s->locks[k];
 		w->locks->released[name].may_have_waited = s->tag > s->locks[k].tag;
@@ -374,7 +425,7 @@ release_from(world *w, int host, session *s, int first)
 		s->unsent.n--;
 		s->n--;
 	}
-	if (s->n > first)
+	if (s->n > first || release.tag == 0)
 		send_op(w, host, s, release);
 	s->n = first;
 	if (s->n_granted > first)
@@ -436,7 +487,7 @@ choose_locks(world *w, int host, mg_lock_op *locks)
 		locks[0].prefix = mg_lock_strength_of(&row);
 		return 1;
 	}
-	locks[1] = row;
+	locks[1] = percent(w, 20) ? mg_batch_lock(table, row.mode) : row;
 	return 2;
 }
 
@@ -459,6 +510,11 @@ request(world *w, int host, session *s)
 	is_kept = n == 2 && locks[1].kind == MG_LOCK_ROW && x->strong_modes[at] == 0 &&
 		mg_keeper_allows(x->keeper, &locks[1], &after, NULL);
 	locks[n - 1].flags |= MG_LOCK_LAST;
+	if (locks[n - 1].kind == MG_LOCK_BATCH)
+	{
+		s->has_batch = true;
+		locks[n - 1].pid = mg_notice_filter_generation(x->filter);
+	}
 	for (int k = 0; k < n; k++)
 	{
 		locks[k].type = is_kept ? MG_LOCK_CLAIM : MG_LOCK_ACQUIRE;
@@ -471,6 +527,99 @@ request(world *w, int host, session *s)
 	if (is_kept)
 		take_grant(w, host, s, after);
 	w->sum.locks_by_lease += is_kept;
+}
+
+/* Returns the session's last batch lock if that permits new rows, or NULL. */
+static const mg_lock_op *
+usable_batch_lock(const lock_host *x, const session *s)
+{
+	for (int k = s->n_granted - 1; k >= 0; k--)
+		if (s->locks[k].kind == MG_LOCK_BATCH)
+			return s->locks[k].pid == mg_notice_filter_generation(x->filter) ? &s->locks[k] : NULL;
+	return NULL;
+}
+
+static void
+append_row(const lock_host *x, session *s, mg_lock_op row)
+{
+	if (s->first_unsent + s->n_unsent != s->n_rows)
+	{
+		s->first_unsent = s->n_rows;
+		s->n_unsent = 0;
+	}
+	s->unsent_rows[s->n_unsent++] = mg_batch_row_make(row.key, row.mode);
+	row.type = MG_LOCK_ROWS;
+	row.value = s->n_rows++;
+	row.tag = ++s->tag;
+	s->resets[s->n] = x->resets;
+	s->locks[s->n++] = row;
+}
+
+/* Adds some rows to the batch.  They may repeat, and the session may hold them already. */
+static void
+add_rows(world *w, int host, session *s, const mg_lock_op *batch)
+{
+	lock_host  *x = &w->locks->hosts[host];
+	int			end = s->n + 1 + (int) rnd(w, BATCH_STEP_ROWS);
+	mg_seqno	after = s->after[batch - s->locks];
+	bool		are_free = true;
+
+	for (int i = 0; i < 4 * BATCH_STEP_ROWS && s->n < end && s->n < HELD_MAX; i++)
+	{
+		mg_lock_op	row = choose_row(w, host);
+
+		row.mode = (uint8_t) batch->prefix;
+		if (row.table != batch->table || is_used_by_another(x, s, &row))
+			continue;
+		are_free = mg_notice_filter_allows(x->filter, row.table, row.key, &after) && are_free;
+		append_row(x, s, row);
+	}
+	if (s->n == s->n_granted)
+		return;
+	s->since_us = w->now;
+	if (are_free)
+	{
+		w->sum.batch_rows += (uint64_t) (s->n - s->n_granted);
+		take_grant(w, host, s, after);
+		return;
+	}
+	s->verifies = true;
+	w->sum.batch_verifications++;
+	send_op(w, host, s, (mg_lock_op) {
+		.type = MG_LOCK_VERIFY,.tag = s->tag,.table = batch->table,
+		.key = s->locks[s->n_granted].value,.value = (uint64_t) (s->n - s->n_granted)
+	});
+}
+
+/* Keeps the rows before the first conflict, and requests that one from the leader. */
+static void
+take_verification(world *w, int host, session *s, const mg_lock_op *answer)
+{
+	lock_host  *x = &w->locks->hosts[host];
+	const mg_lock_op *batch = usable_batch_lock(x, s);
+	int			end = s->n_granted + (batch != NULL ? (int) answer->pid : 0);
+	bool		has_conflict = end < s->n;
+	mg_lock_op	row = s->locks[has_conflict ? end : 0];
+	mg_seqno	after = mg_max_seqno(answer->value, batch != NULL ? s->after[batch - s->locks] : 0);
+
+	s->verifies = false;
+	note_ended(w, s, end);
+	cut_rows(w, host, s, end);
+	s->n = end;
+	for (int k = s->n_granted; k < end; k++)
+		(void) mg_notice_filter_allows(x->filter, s->locks[k].table, s->locks[k].key, &after);
+	w->sum.batch_rows += (uint64_t) (end - s->n_granted);
+	take_grant(w, host, s, after);
+	if (!has_conflict)
+		return;
+	w->sum.batch_conflicts++;
+	row.type = MG_LOCK_ACQUIRE;
+	row.flags = MG_LOCK_LAST | (percent(w, 15) ? MG_LOCK_NOWAIT : 0);
+	row.tag = ++s->tag;
+	s->resets[s->n] = x->resets;
+	s->locks[s->n++] = row;
+	s->since_us = w->now;
+	send_op(w, host, s, row);
 }
 
 /* A choice needs the lock on its table, so it follows a lock on another row there. */
@@ -529,6 +678,7 @@ session_acts(world *w, int host, int k)
 {
 	session    *s = &w->locks->hosts[host].sessions[k];
 	int64_t		pause_us = between(w, 1 * MS, 30 * MS);
+	const mg_lock_op *batch = usable_batch_lock(&w->locks->hosts[host], s);
 
 	if (holds_fenced(s) && !fence_holds(w, host, s->generation))
 	{
@@ -544,6 +694,8 @@ session_acts(world *w, int host, int k)
 	}
 	else if (holds_fenced(s) && !host_works(&w->hosts[host]))
 		pause_us = CHECK_US;	/* keeps the lock as long as it may */
+	else if (batch != NULL && s->n < HELD_MAX && w->locks->starved == NULL && percent(w, 60))
+		add_rows(w, host, s, batch);
 	else if (s->n > HELD_MAX - 2 || (s->n > 0 && percent(w, 45)))
 		release_from(w, host, s,
 					 percent(w, 80) || s->locks[s->n - 1].kind == MG_LOCK_TABLE ? 0 : s->n - 1);
@@ -600,6 +752,7 @@ static void
 end_session(world *w, lock_host *x)
 {
 	mg_keeper_reset(x->keeper);
+	mg_notice_filter_reset(x->filter);
 	x->n_holes = 0;
 	memset(x->strong_modes, 0, sizeof(x->strong_modes));
 	x->resets++;
@@ -621,7 +774,8 @@ locks_forget(world *w, const sim_host *h)
 	{
 		note_ended(w, s, 0);
 		s->n = s->n_granted = 0;
-		s->chooses = false;
+		s->chooses = s->verifies = s->has_batch = s->is_cut = false;
+		s->n_rows = s->n_unsent = 0;
 		mg_lock_ops_clear(&s->unsent);
 	}
 }
@@ -642,6 +796,8 @@ is_asked_for(const lock_host *x, const mg_lock_op *claim)
 	{
 		const mg_lock_op *op = &x->replies.at[i];
 
+		if (op->type == MG_LOCK_NOTED)
+			continue;
 		if (op->type != MG_LOCK_RETURN && op->type != MG_LOCK_OPENED)
 			return true;
 		for (int level = 0; level < MG_SCOPE_LEVELS; level++)
@@ -649,6 +805,23 @@ is_asked_for(const lock_host *x, const mg_lock_op *claim)
 				return true;
 	}
 	return false;
+}
+
+/* The provider takes a batch's rows only with its other operations, or before a reply. */
+static void
+encode_rows(mg_buf *to, const lock_host *x, session *s)
+{
+	if (!s->is_cut && (s->n_unsent == 0 || (s->unsent.n == 0 && x->replies.n == 0)))
+		return;
+	mg_lock_op_encode(to, &(mg_lock_op) {
+		.type = MG_LOCK_ROWS,.slot = (uint32_t) (s - x->sessions),.key = s->first_unsent,
+		.pid = s->n_unsent
+	});
+	for (uint32_t i = 0; i < s->n_unsent; i++)
+		mg_buf_put_u64(to, s->unsent_rows[i]);
+	s->first_unsent += s->n_unsent;
+	s->n_unsent = 0;
+	s->is_cut = false;
 }
 
 void
@@ -661,6 +834,8 @@ locks_take(world *w, sim_host *h)
 	if (x == NULL || !x->is_due)
 		return;
 	x->is_due = false;
+	for (session *s = x->sessions; s < x->sessions + SESSIONS; s++)
+		encode_rows(&bytes, x, s);
 	for (session *s = x->sessions; s < x->sessions + SESSIONS; s++)
 		for (uint32_t i = 0; i < s->unsent.n; i++)
 			if (s->unsent.at[i].type != MG_LOCK_CLAIM || is_asked_for(x, &s->unsent.at[i]))
@@ -719,6 +894,11 @@ take_answer(world *w, int host, const mg_lock_op *op)
 		return;
 	if (w->locks->starved == s)
 		w->locks->starved = NULL;
+	if (s->verifies)
+	{
+		take_verification(w, host, s, op);
+		return;
+	}
 	if (s->chooses && !take_choice(w, host, s, op))
 		return;
 	if (op->type == MG_LOCK_DENY)
@@ -779,6 +959,12 @@ locks_answer(world *w, sim_host *h, const void *bytes, size_t len)
 			if (mg_keeper_apply(x->keeper, &op))
 				reply(w, h, op, op.type);
 		}
+		else if (op.type == MG_LOCK_NOTICE || op.type == MG_LOCK_NOTICE_END)
+		{
+			mg_notice_filter_apply(x->filter, &op);
+			if (op.type == MG_LOCK_NOTICE)
+				reply(w, h, op, MG_LOCK_NOTED);
+		}
 		else if (op.type == MG_LOCK_RESET)
 		{
 			end_session(w, x);
@@ -812,7 +998,11 @@ locks_begin(world *w)
 		return;
 	w->locks = mg_alloc(sizeof(struct sim_locks));
 	for (lock_host *x = w->locks->hosts; x < w->locks->hosts + HOSTS_MAX; x++)
+	{
 		x->keeper = mg_keeper_init(mg_alloc(mg_keeper_size(KEEPER_SETS)), KEEPER_SETS);
+		x->filter = mg_notice_filter_init(mg_alloc(mg_notice_filter_size(FILTER_CELLS)),
+										  FILTER_CELLS);
+	}
 	if (!fence_is_scene(w))
 		locks_start(w);
 }
@@ -823,6 +1013,7 @@ locks_end(world *w)
 	for (int i = 0; w->locks != NULL && i < HOSTS_MAX; i++)
 	{
 		mg_free(w->locks->hosts[i].keeper);
+		mg_free(w->locks->hosts[i].filter);
 		mg_lock_ops_free(&w->locks->hosts[i].replies);
 		for (int k = 0; k < SESSIONS; k++)
 			mg_lock_ops_free(&w->locks->hosts[i].sessions[k].unsent);

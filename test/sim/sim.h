@@ -61,7 +61,7 @@
 	X(batched_entries) X(batches_wanted) X(batches_hurried) X(batches_contended) X(late_partners) \
 	X(reads_by_ticket) X(reads_by_lease) X(reads_with_direct_holders) X(announcements_awaited) X(announcements_timed_out) \
 	X(locks_granted) X(locks_by_lease) X(locks_fenced) X(locks_busy) X(locks_expired) X(leases_revoked) X(holes) X(deadlocks) \
-	X(rows_chosen) X(rows_skipped) \
+	X(rows_chosen) X(rows_skipped) X(batch_rows) X(batch_verifications) X(batch_conflicts) \
 	X(clean_changes) X(silences_survived) \
 	X(apply_failures) X(outcomes) X(set_aside) X(differ) X(votes_awaited) X(witness_scenes) \
 	X(trials) X(trials_refused) X(trials_too_slow) X(trials_unanswered) X(trials_yielded) X(trials_lost) X(drafts_repeated) \

@@ -61,7 +61,7 @@ mg_lock_channel_can_wait(const mg_lock_channel *c)
 		uint8_t		type = c->out.at[c->head + (i - c->acked)].type;
 
 		if (type != MG_LOCK_CLAIM && type != MG_LOCK_RELEASE && type != MG_LOCK_KEEP &&
-			type != MG_LOCK_FILL)
+			type != MG_LOCK_FILL && type != MG_LOCK_NOTICE_END)
 			return false;
 	}
 	return !c->due && c->sent < queued(c) && c->received - c->received_told < ACK_EVERY;

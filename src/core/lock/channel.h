@@ -54,7 +54,7 @@ extern bool mg_lock_channel_has_unsent(const mg_lock_channel *c);
 /* Is there anything to send?  Also schedules the repetition of lost operations. */
 extern bool mg_lock_channel_is_due(mg_lock_channel *c, int64_t now_us, int64_t heartbeat_us);
 
-/* Can all unsent operations wait for another frame?  A few CLAIM, RELEASE, KEEP or FILL can. */
+/* Can all unsent operations wait for another frame?  A few for which no session waits can. */
 extern bool mg_lock_channel_can_wait(const mg_lock_channel *c);
 extern void mg_lock_channel_write(mg_lock_channel *c, const mg_lock_header *h, mg_buf *to);
 

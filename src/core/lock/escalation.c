@@ -11,8 +11,27 @@
  *
  * One of the two transactions thus waits until the other ends.  If both need the same row, they
  * would deadlock on one server too, and certification rejects one.
+ *
+ * Sessions escalate only until the upgrade from 1.7 is complete, and take batch locks afterward.
+ * An escalation can outlast that moment, so the later of the two in a table is denied.
  */
 #include "core/lock/table_int.h"
+
+bool
+mg_escalation_meets_batch(mg_lock_table *t, const mg_lock *lock)
+{
+	const mg_lock_object *table;
+
+	if (mg_lock_is_escalation(&lock->op))
+		return mg_notice_meets_batch(t, lock->locker->member, lock->op.table, UINT16_MAX);
+	if (lock->op.kind != MG_LOCK_BATCH)
+		return false;
+	table = mg_lock_object_find(t, MG_LOCK_TABLE, lock->op.table);
+	MG_FOR_EACH_CLASS(t, head, table)
+		if (mg_lock_is_escalation(&head->op) && head->locker->member != lock->locker->member)
+			return true;
+	return false;
+}
 
 static bool
 is_passed(mg_lock_table *t, const mg_lock *lock, const mg_lock *other)

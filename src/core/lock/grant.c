@@ -98,6 +98,11 @@ can_grant(mg_lock_table *t, mg_lock *lock)
 		if (mg_list_is_linked(&lock->object->changed))
 			return wait_in(locker, &t->ready);
 	}
+	if (mg_escalation_meets_batch(t, lock))
+	{
+		mg_locker_deny(t, locker, MG_LOCK_BUSY);
+		return false;
+	}
 	if (awaits_keepers(t, locker) ||
 		(mg_lock_is_strong(&lock->op) && !are_all_probed(t, locker->since)))
 		return wait_in(locker, &t->on_answer);
@@ -203,23 +208,36 @@ resolve_cycles(mg_lock_table *t)
 
 /* ---- lists ---- */
 
-/* Granted row locks come last, because they can be too many. */
+static void
+list_lock(mg_lock_table *t, int to, const mg_lock *lock, uint64_t *n)
+{
+	mg_lock_op	entry = lock->op;
+
+	if (++*n > MG_LOCK_LIST_MAX)
+		return;
+	entry.type = MG_LOCK_ENTRY;
+	entry.tag = t->members[to].list_tag;
+	entry.value = lock->op.value << 32 | t->members[lock->locker->member].id;
+	entry.flags |= lock->granted ? MG_LOCK_GRANTED : 0;
+	if (entry.kind == MG_LOCK_BATCH)
+		entry.mode = (uint8_t) entry.prefix;
+	t->send(t->arg, to, &entry);
+}
+
+/* Granted row locks come last, because they can be too many.  Reported ones are in demand. */
 static void
 list_locks(mg_lock_table *t, int to, const mg_locker *locker, bool held_rows, uint64_t *n)
 {
 	for (uint32_t i = 0; i < locker->n && locker->locks[i]->object != NULL; i++)
 	{
 		const mg_lock *lock = locker->locks[i];
-		mg_lock_op	entry = lock->op;
 
-		if ((lock->granted && entry.kind == MG_LOCK_ROW) != held_rows || ++*n > MG_LOCK_LIST_MAX)
-			continue;
-		entry.type = MG_LOCK_ENTRY;
-		entry.tag = t->members[to].list_tag;
-		entry.value = lock->op.value << 32 | t->members[locker->member].id;
-		entry.flags |= lock->granted ? MG_LOCK_GRANTED : 0;
-		t->send(t->arg, to, &entry);
+		if ((lock->granted && lock->op.kind == MG_LOCK_ROW) == held_rows)
+			list_lock(t, to, lock, n);
 	}
+	for (const mg_lock *row = mg_notice_next_report(locker, NULL); row != NULL && !held_rows;
+		 row = mg_notice_next_report(locker, row))
+		list_lock(t, to, row, n);
 }
 
 static void

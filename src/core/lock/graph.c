@@ -201,7 +201,8 @@ has_local_lock(mg_lock_table *t, const mg_lock *weak)
 	{
 		const mg_lock_op *later = &owner->locks[i - 1]->op;
 
-		has_gone_on = later->kind == MG_LOCK_ROW && later->table == weak->op.table;
+		has_gone_on = (later->kind == MG_LOCK_ROW || later->kind == MG_LOCK_BATCH) &&
+			later->table == weak->op.table;
 		t->steps++;
 	}
 	return has_gone_on;

@@ -161,10 +161,10 @@ take_row_from(mg_lock_table *t, mg_lock *lock, mg_cache_entry *scope)
 bool
 mg_keep_visit(mg_lock_table *t, mg_lock *lock)
 {
-	bool		is_clear = true;
+	bool		is_clear = mg_notice_visit(t, lock);
 
 	if (mg_scope_name(&lock->op, MG_SCOPE_TABLE) == 0)
-		return true;
+		return is_clear;
 	for (int level = 0; level < MG_SCOPE_LEVELS; level++)
 		FOR_EACH_FOREIGN(e, t, lock, level)
 		{
@@ -279,6 +279,8 @@ keep(mg_lock_table *t, const mg_lock *lock, mg_cache_entry *entry, mg_cache_queu
 {
 	mg_seqno	after = t->released_any;
 
+	if (mg_notice_meets_batch(t, entry->member, lock->op.table, mg_lock_conflicts(lock->op.mode)))
+		return false;
 	if (entry->level == MG_SCOPE_ROW)
 	{
 		if (mg_lock_is_wanted(t, lock->object, entry->member, lock->op.mode))

@@ -2,8 +2,8 @@
  * core/lock/locks.h - cluster-wide locks, granted by the leader outside the log.
  *
  * The owner passes operations (op.h) in MG_IN_LOCKS and gets answers in MG_FX_LOCKS.  It must
- * answer RECALL, HOLE, RESET and PROBE in order, except that the first two may overtake a PROBE.
- * The service is dormant until its first use.
+ * answer RECALL, HOLE, NOTICE, RESET and PROBE in order, except that the first three may overtake a
+ * PROBE.  The service is dormant until its first use.
  *
  * The owner limits the number of its locks; the leader records all that a member sends.  The tags
  * of a slot must grow.  A request may arrive in several inputs.
@@ -22,6 +22,7 @@
 #ifndef MG_CORE_LOCK_LOCKS_H
 #define MG_CORE_LOCK_LOCKS_H
 
+#include "core/lock/batches.h"
 #include "core/lock/channel.h"
 #include "core/node.h"
 
@@ -56,6 +57,7 @@ typedef struct mg_locks
 	mg_own_locks *own;			/* by slot */
 	uint32_t	n_own;
 	uint32_t	n_locks;
+	mg_batches	batches;
 	mg_buf		to_owner;
 
 	/* as the leader */

@@ -105,7 +105,7 @@ release(mg_locks *locks, mg_own_locks *own, const mg_lock_op *op)
 }
 
 static void
-take_own(mg_node *node, mg_lock_op *op)
+take_own(mg_node *node, mg_lock_op *op, mg_reader *r)
 {
 	mg_locks   *locks = &node->locks;
 
@@ -113,6 +113,7 @@ take_own(mg_node *node, mg_lock_op *op)
 	{
 		case MG_LOCK_CHOOSE:
 		case MG_LOCK_ACQUIRE:
+			mg_batches_take_lock(node, op);
 			acquire(locks, own_locks(locks, op->slot), op);
 			break;
 		case MG_LOCK_CLAIM:
@@ -121,7 +122,20 @@ take_own(mg_node *node, mg_lock_op *op)
 		case MG_LOCK_RELEASE:
 		case MG_LOCK_UNLOCK:
 			op->value = node->delivered;
+			mg_batches_take_release(node, op);
 			release(locks, own_locks(locks, op->slot), op);
+			break;
+		case MG_LOCK_ROWS:
+			mg_batches_take_rows(node, op, r);
+			break;
+		case MG_LOCK_VERIFY:
+			mg_batches_verify(node, op);
+			break;
+		case MG_LOCK_NOTED:
+			if (!locks->synced)
+				break;
+			mg_batches_report(node, op);
+			mg_lock_channel_put(&locks->channel, op);
 			break;
 		case MG_LOCK_SYNCED:
 			if (locks->synced || op->tag != mg_mix64(locks->epoch) + locks->channel.session)
@@ -152,7 +166,7 @@ mg_locks_input(mg_node *node, const void *bytes, size_t len)
 	node->locks.awake = true;
 	mg_reader_init(&r, bytes, len);
 	while (mg_reader_left(&r) > 0 && mg_lock_op_decode(&r, &op))
-		take_own(node, &op);
+		take_own(node, &op, &r);
 	MG_ASSERT(mg_reader_done(&r));
 }
 
@@ -173,14 +187,16 @@ follow_epoch(mg_node *node)
 }
 
 static void
-begin_session(mg_locks *locks, uint64_t session)
+begin_session(mg_node *node, uint64_t session)
 {
+	mg_locks   *locks = &node->locks;
 	mg_lock_op	reset = {.type = MG_LOCK_RESET,.tag = mg_mix64(locks->epoch) + session};
 
 	MG_ASSERT(session > locks->channel.session);
 	locks->awake = true;
 	locks->synced = false;
 	mg_lock_channel_reset(&locks->channel, session);
+	mg_batches_forget_notices(node);
 	for (uint32_t slot = 0; slot < locks->n_own; slot++)
 		send_locks(locks, &locks->own[slot], 0);
 	mg_lock_op_encode(&locks->to_owner, &reset);
@@ -225,6 +241,22 @@ take_answer(mg_locks *locks, mg_lock_op *op)
 	return true;
 }
 
+/* Returns false if a leader must not send this operation. */
+static bool
+take_from_leader(mg_node *node, mg_lock_op *op)
+{
+	if (op->type == MG_LOCK_NOTICE || op->type == MG_LOCK_NOTICE_END)
+	{
+		if (!mg_batches_take_notice(node, op))
+			return false;
+	}
+	else if (op->type < MG_LOCK_GRANT || op->type == MG_LOCK_RESET || op->type >= MG_LOCK_OPENED)
+		return false;
+	if ((op->type != MG_LOCK_GRANT && op->type != MG_LOCK_DENY) || take_answer(&node->locks, op))
+		mg_lock_op_encode(&node->locks.to_owner, op);
+	return true;
+}
+
 static void
 receive_from_leader(mg_node *node, mg_reader *r)
 {
@@ -238,7 +270,7 @@ receive_from_leader(mg_node *node, mg_reader *r)
 		h.session == 0 || h.session < locks->channel.session)
 		return;
 	if (h.session > locks->channel.session)
-		begin_session(locks, h.session);
+		begin_session(node, h.session);
 	if (h.time_us > locks->leader_time_us)
 		locks->leader_time_us = h.time_us;
 	if ((int64_t) h.lease_us < lease_us)
@@ -249,12 +281,7 @@ receive_from_leader(mg_node *node, mg_reader *r)
 
 	mg_lock_channel_open(&locks->channel, r, node->now_us);
 	while (mg_lock_channel_next(&locks->channel, r, &op))
-	{
-		if (op.type < MG_LOCK_GRANT || op.type == MG_LOCK_RESET || op.type >= MG_LOCK_OPENED)
-			r->bad = true;
-		else if ((op.type != MG_LOCK_GRANT && op.type != MG_LOCK_DENY) || take_answer(locks, &op))
-			mg_lock_op_encode(&locks->to_owner, &op);
-	}
+		r->bad = !take_from_leader(node, &op);
 	locks->channel.overflown = locks->channel.overflown || r->bad;
 }
 
@@ -264,7 +291,7 @@ mg_locks_receive(mg_node *node, int i, mg_reader *r)
 	const mg_peer *p = &node->peers[i];
 
 	if (p->kind != MG_PEER_MEMBER || p->role != MG_ROLE_DATA || node->self == 0 ||
-		mg_is_arbitrator(node))
+		mg_is_arbitrator(node) || mg_batches_receive(node, i, r))
 		return;
 	if (node->leading)
 		mg_lock_leader_receive(node, p->member, r);
@@ -385,6 +412,7 @@ mg_locks_round(mg_node *node)
 		if (node->scratch.len > 0)
 			receive_from_leader(node, &r);
 	}
+	mg_batches_round(node);
 	if (locks->to_owner.len > 0)
 	{
 		size_t		at = node->fx->bytes.len;
@@ -414,5 +442,6 @@ mg_locks_free(mg_node *node)
 	for (uint32_t slot = 0; slot < locks->n_own; slot++)
 		mg_lock_ops_free(&locks->own[slot].ops);
 	mg_free(locks->own);
+	mg_batches_free(node);
 	mg_buf_free(&locks->to_owner);
 }

@@ -80,8 +80,11 @@ mg_lock_op_decode(mg_reader *r, mg_lock_op *op)
 	op->table = mg_load_u64(bytes + 28);
 	op->value = mg_lock_op_is_lock(op) ? mg_load_u32(bytes + 36) : mg_load_u64(bytes + 36);
 	op->prefix = mg_lock_op_is_lock(op) ? mg_load_u32(bytes + 40) : 0;
-	if (op->type == 0 || op->type >= MG_LOCK_OP_COUNT || op->kind > MG_LOCK_ADVISORY_PAIR ||
+	if (op->type == 0 || op->type >= MG_LOCK_OP_COUNT || op->kind > MG_LOCK_BATCH ||
 		op->mode > MG_LOCK_ACCESS_EXCLUSIVE || op->slot >= MG_LOCK_SLOTS_MAX)
+		r->bad = true;
+	if (op->kind == MG_LOCK_BATCH && mg_lock_op_is_lock(op) &&
+		(op->prefix == 0 || op->prefix > MG_LOCK_ACCESS_EXCLUSIVE))
 		r->bad = true;
 	return !r->bad;
 }
@@ -124,6 +127,8 @@ mg_lock_op_ends(const mg_lock_op *op, const mg_lock_op *lock)
 	if (op->type == MG_LOCK_UNLOCK)
 		return of_session && lock->kind == op->kind && lock->key == op->key &&
 			lock->mode == op->mode;
+	if (lock->kind == MG_LOCK_BATCH)
+		return op->tag == 0;
 	if ((op->flags & MG_LOCK_UNFENCED) != 0 && mg_lock_is_fenced(lock->kind))
 		return false;
 	return lock->tag >= op->tag && (!of_session || (op->flags & MG_LOCK_SESSION) != 0);

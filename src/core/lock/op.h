@@ -17,6 +17,8 @@
 #define MG_LOCKS_RESERVE	(1u << 13)	/* of these, not available for rows */
 #define MG_LOCK_LIST_MAX	10000
 #define MG_TABLE_STATES		1024
+#define MG_BATCH_ROWS_MAX	(1u << 31)	/* of one transaction */
+#define MG_VERIFY_ROWS_MAX	1024
 
 /* PostgreSQL's table lock modes, with its numbers and conflicts */
 typedef enum mg_lock_mode
@@ -37,7 +39,8 @@ typedef enum mg_lock_kind
 	MG_LOCK_ROW = 0,
 	MG_LOCK_TABLE,				/* the key is the table */
 	MG_LOCK_ADVISORY,			/* one 64-bit key */
-	MG_LOCK_ADVISORY_PAIR		/* two 32-bit keys */
+	MG_LOCK_ADVISORY_PAIR,		/* two 32-bit keys */
+	MG_LOCK_BATCH				/* see mg_batch_lock() */
 } mg_lock_kind;
 
 /* The keys of DDL are locked as rows of this table, which is itself never locked or kept. */
@@ -111,7 +114,8 @@ typedef enum mg_lock_op_type
 								 * index of "table", one bit each, and MG_ROWS_ESCALATED;
 								 * "tag": a seqno as in GRANT */
 	MG_LOCK_ENTRY,				/* for the LIST with this "tag": a lock of the member in the low
-								 * half of "value"; the high half is the lock's own "value" */
+								 * half of "value"; the high half is the lock's own "value".  A
+								 * batch lock has the mode of its rows */
 	MG_LOCK_LISTED,				/* ends that list; "value" is the number of omitted locks */
 
 	/* Holes in kept scopes */
@@ -129,6 +133,21 @@ typedef enum mg_lock_op_type
 	 * earlier rows are busy.  A granted row gets the last tag of the request.
 	 */
 	MG_LOCK_CHOOSE,
+
+	/* Batches (batches.h).  No member may run release 1.7.  The first two end in the core. */
+	MG_LOCK_ROWS,				/* replaces the slot's rows from position "key" on by the "pid"
+								 * values of mg_batch_row that follow, as u64; "value" is the limit
+								 * for the memory of the node's rows */
+	MG_LOCK_VERIFY,				/* checks the "value" rows of "table" from position "key" on.  In
+								 * the GRANT, "pid" counts the rows before the first conflict; "key"
+								 * is 1 if all rows must be requested from the leader instead */
+	MG_LOCK_NOTICE,				/* from the leader: member "pid" has or wants a lock of this kind on
+								 * "key"; for a batch lock, "mode" is that of its rows */
+	MG_LOCK_NOTICE_END,			/* ends one such notice; "value" is a seqno as in GRANT */
+	MG_LOCK_NOTED,				/* answers NOTICE with its fields, after all earlier ROWS */
+	MG_LOCK_REPORT,				/* precedes NOTED: the slot's batch holds that row at position
+								 * "tag"; "value" is as in ACQUIRE */
+	MG_LOCK_CUT,				/* ends the slot's reported rows from position "tag" on */
 	MG_LOCK_OP_COUNT
 } mg_lock_op_type;
 
@@ -141,6 +160,7 @@ typedef struct mg_lock_op
 	uint32_t	slot;			/* the session, within its node */
 	uint32_t	pid;			/* for display */
 	uint32_t	prefix;			/* of a row: a hash of its key's first column, or 0 (scope.h);
+								 * of a batch lock: the mode of its rows;
 								 * of an escalation: the mg_lock_strength_of() of its rows */
 	uint64_t	tag;			/* grows with each lock of the slot */
 	uint64_t	key;
@@ -204,6 +224,47 @@ mg_lock_mode_of_row(mg_key key)
 	};
 
 	return modes[mg_key_get_strength(key)];
+}
+
+/*
+ * A batch lock lets its session lock rows of the table in this mode on its own node.  It conflicts
+ * with nothing, and only a RELEASE from tag 0 ends it.
+ */
+static inline mg_lock_op
+mg_batch_lock(uint64_t table, mg_lock_mode row_mode)
+{
+	return (mg_lock_op) {
+		.kind = MG_LOCK_BATCH,.mode = MG_LOCK_ACCESS_SHARE,.prefix = row_mode,.key = table,
+		.table = table
+	};
+}
+
+/* A row lock of a batch: 61 bits of the row's hash, which are its name, and the mode */
+typedef uint64_t mg_batch_row;
+
+static inline mg_batch_row
+mg_batch_row_make(uint64_t key, uint8_t mode)
+{
+	return mg_key_get_hash(key) << 1 | (uint64_t) (mode - 1);
+}
+
+static inline uint64_t
+mg_batch_row_name(mg_batch_row row)
+{
+	return row >> 3;
+}
+
+static inline uint8_t
+mg_batch_row_mode(mg_batch_row row)
+{
+	return (uint8_t) ((row & 7) + 1);
+}
+
+static inline bool
+mg_batch_rows_conflict(mg_batch_row a, mg_batch_row b)
+{
+	return mg_batch_row_name(a) == mg_batch_row_name(b) &&
+		mg_lock_modes_conflict(mg_batch_row_mode(a), mg_batch_row_mode(b));
 }
 
 /* Readers and writers take the other table locks, which do not conflict with each other. */

@@ -168,6 +168,8 @@ mg_lock_enqueue(mg_lock_table *t, mg_lock *lock)
 	lock->since = ++t->clock;
 	if (!lock->granted)
 		lock->held = mg_locker_holding(t, lock->locker, lock->object).modes;
+	if (!lock->granted && lock->op.kind == MG_LOCK_ROW)
+		lock->held |= mg_notice_reported_modes(t, lock->locker, lock->op.key);
 	join_class(t, lock);
 	if (lock->granted || mg_lock_is_escalation(&lock->op))
 		note_change(t, lock);

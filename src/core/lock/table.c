@@ -62,6 +62,8 @@ free_lock(mg_lock_table *t, mg_lock *lock)
 	if (lock->locker->last_table == lock)
 		lock->locker->last_table = NULL;
 	mg_hole_fill(t, lock);
+	mg_notice_end(t, lock);
+	t->n_batch_locks -= lock->op.kind == MG_LOCK_BATCH;
 	count_strong(t, &lock->op, false);
 	if (lock->object != NULL)
 		mg_lock_dequeue(t, lock);
@@ -88,6 +90,7 @@ get_locker(mg_lock_table *t, int member, uint32_t slot)
 		m->lockers[slot] = mg_alloc(sizeof(mg_locker));
 		m->lockers[slot]->member = member;
 		m->lockers[slot]->slot = slot;
+		mg_list_init(&m->lockers[slot]->reports);
 	}
 	return m->lockers[slot];
 }
@@ -178,6 +181,7 @@ add_lock(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op)
 	if ((op->flags & MG_LOCK_LAST) != 0)
 		locker->request = 0;
 	t->members[locker->member].n_locks++;
+	t->n_batch_locks += op->kind == MG_LOCK_BATCH;
 	count_strong(t, op, true);
 	if (op->type == MG_LOCK_CLAIM)
 	{
@@ -216,7 +220,7 @@ note_release(mg_lock_table *t, const mg_lock_op *lock, mg_seqno seqno)
 	uint64_t	hash = mg_lock_hash(t, lock->kind, lock->key);
 
 	raise_to(&t->released_any, seqno);
-	if (mg_lock_is_strong(lock))
+	if (mg_lock_is_strong(lock) || lock->kind == MG_LOCK_BATCH)
 		raise_to(&mg_table_state_of(t, lock->table)->released, seqno);
 	else if (lock->kind != MG_LOCK_TABLE)
 		raise_to(&t->released[(hash + lock->mode) % MG_RELEASED_KEYS], seqno);
@@ -393,6 +397,10 @@ take_op(mg_lock_table *t, int member, const mg_lock_op *op)
 		case MG_LOCK_OPENED:
 			mg_keep_take_opened(t, member, op);
 			return true;
+		case MG_LOCK_NOTED:
+		case MG_LOCK_REPORT:
+		case MG_LOCK_CUT:
+			return mg_notice_take(t, locker, op);
 		case MG_LOCK_SYNCED:
 			raise_floor(t, op->value);
 			return true;
@@ -513,7 +521,7 @@ mg_lock_table_admit(mg_lock_table *t, int member, mg_member_id id)
 	MG_ASSERT(m->n_locks == 0);
 	m->id = id;
 	m->live = true;
-	m->probe_sent = m->probed = m->opened = 0;
+	m->probe_sent = m->probed = m->opened = m->noted = 0;
 	m->admitted = t->clock;
 	for (const mg_table_state *state = t->tables; state < t->tables + MG_TABLE_STATES; state++)
 		if (strong_modes(state) != 0)
@@ -560,7 +568,7 @@ mg_lock_table_free(mg_lock_table *t)
 		mg_free((void *) m->lockers);
 	}
 	MG_ASSERT(t->n_objects == 0 && mg_list_is_empty(&t->waiting));
-	MG_ASSERT(t->cache.n_entries == 0);
+	MG_ASSERT(t->cache.n_entries == 0 && t->asked_rows.n_entries == 0);
 	mg_free((void *) t->cache.buckets);
 	mg_free((void *) t->buckets);
 	mg_free(t);

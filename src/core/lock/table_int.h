@@ -6,6 +6,7 @@
 
 #include "core/keytable.h"
 #include "core/lock/cache.h"
+#include "core/lock/key_map.h"
 #include "core/lock/list.h"
 #include "core/lock/table.h"
 
@@ -18,6 +19,7 @@
 typedef struct mg_lock mg_lock;
 typedef struct mg_locker mg_locker;
 typedef struct mg_hole mg_hole;
+typedef struct mg_notice mg_notice;
 
 _Static_assert(MG_LOCK_MEMBERS <= 32, "a set of members is a word");
 
@@ -44,6 +46,7 @@ struct mg_lock
 	mg_lock    *next;			/* the next lock of its class, or NULL */
 	mg_lock    *next_class;		/* of a head: the head of the object's next class, or NULL */
 	mg_hole    *holes;
+	mg_notice  *notices;
 	bool		granted:1;
 	bool		has_visited:1;	/* it has lowered the scores of other members */
 	bool		was_blocked:1;	/* its wait has been noted as a change of the graph */
@@ -70,6 +73,15 @@ typedef struct mg_choice
 	uint32_t	position;		/* of the candidate that has remained */
 } mg_choice;
 
+/* How far the request for a batch lock has searched the lockers of other members (notice.c) */
+typedef struct mg_notice_scan
+{
+	uint64_t	since;			/* that of the batch lock */
+	uint64_t	paused;			/* the table's clock at the last pause, or 0 */
+	int			member;			/* of the next locker */
+	uint32_t	slot;
+} mg_notice_scan;
+
 /* A row lock that was held until its transaction committed */
 typedef struct mg_committed_row
 {
@@ -90,6 +102,7 @@ struct mg_locker
 	uint32_t	cap;
 	uint64_t	request;		/* of the next lock; 0: that begins a new one */
 	mg_lock    *last_table;		/* the lock that has recorded its last row's strength, or NULL */
+	mg_list		reports;		/* the rows of its batch that are reported; not in "locks" */
 
 	/* Its unfinished release */
 	mg_lock_op	release;
@@ -105,6 +118,7 @@ struct mg_locker
 	mg_seqno	after;
 	uint64_t	visits;			/* for "key" in its GRANT */
 	mg_choice	choice;
+	mg_notice_scan scan;
 	uint64_t	report;			/* number of its last complete list of BLOCKS */
 
 	/* Waiting lockers for which this one waits through local locks, each with its "report" */
@@ -134,6 +148,7 @@ typedef struct mg_lock_member
 	bool		is_suspended;	/* see mg_lock_table_suspend() */
 	uint64_t	admitted;		/* the table's clock at the start of that session */
 	uint64_t	opened;			/* the same at the last HOLE that it has answered */
+	uint64_t	noted;			/* the same at the last NOTICE that it has answered */
 	mg_locker **lockers;		/* by slot */
 	uint32_t	n_lockers;
 	uint32_t	n_locks;
@@ -174,6 +189,8 @@ struct mg_lock_table
 	size_t		n_split;		/* ... of which so many are split in two (linear hashing) */
 	size_t		n_objects;
 	uint32_t	n_escalations;	/* narrow ones, held or awaited */
+	uint32_t	n_batch_locks;	/* held or awaited */
+	mg_key_map	asked_rows;		/* the rows of which there are notices */
 	mg_lock_member members[MG_LOCK_MEMBERS];
 	mg_table_state tables[MG_TABLE_STATES];
 	mg_cache	cache;
@@ -183,7 +200,7 @@ struct mg_lock_table
 	 * blocked by a lock on its object, and is advanced when it heads a class of a changed object.
 	 */
 	mg_list		ready;			/* for nothing: the next run advances them */
-	mg_list		on_answer;		/* for a member's answer to a probe, a recall or a hole */
+	mg_list		on_answer;		/* for a member's answer to a probe, recall, hole or notice */
 	mg_list		on_opening;		/* for their class of locks to open, or their member to resume */
 	mg_list		on_escalation;	/* for a change of an escalation */
 	mg_list		changed;		/* the objects whose waiters may have become answerable */
@@ -264,7 +281,7 @@ mg_lock_released_at(mg_lock_table *t, const mg_lock_op *op)
 	mg_seqno	seqno = t->released_floor;
 	uint64_t	hash = mg_lock_hash(t, op->kind, op->key);
 
-	if (mg_lock_is_strong(op))
+	if (mg_lock_is_strong(op) || op->kind == MG_LOCK_BATCH)
 		return t->released_any;
 	if (!mg_lock_is_fenced(op->kind))
 		seqno = mg_max_seqno(seqno, mg_table_state_of(t, op->table)->released);
@@ -412,8 +429,9 @@ extern bool mg_choice_decide(mg_lock_table *t, mg_locker *locker);
 /* ---- keep.c ---- */
 
 /*
- * Takes the lock's row from the members that keep it in a conflicting mode.  Returns true when they
- * have all reported their claims.  It may be called repeatedly, and for any kind of lock.
+ * Takes the lock's row from the members that keep it in a conflicting mode, and calls
+ * mg_notice_visit().  Returns true when all have reported their claims.  It may be called
+ * repeatedly, and for any kind of lock.
  */
 extern bool mg_keep_visit(mg_lock_table *t, mg_lock *lock);
 
@@ -445,6 +463,29 @@ extern bool mg_hole_open_all(mg_lock_table *t, const mg_cache_entry *scope, cons
 
 /* Fills the holes of a lock that ends.  Its release must have been noted. */
 extern void mg_hole_fill(mg_lock_table *t, mg_lock *lock);
+
+/* ---- notice.c ---- */
+
+/*
+ * Sends the notices that a lock needs, and recalls the scopes that conflict with a batch lock.
+ * Returns true when the lock needs no further answer.
+ */
+extern bool mg_notice_visit(mg_lock_table *t, mg_lock *lock);
+
+/* Ends the notices of a lock that ends, and a batch's reports.  Its release must be noted. */
+extern void mg_notice_end(mg_lock_table *t, mg_lock *lock);
+
+/* Takes a NOTED, REPORT or CUT.  Returns false if it is not valid. */
+extern bool mg_notice_take(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op);
+
+/* Does another member hold or await a batch lock for rows in one of these modes? */
+extern bool mg_notice_meets_batch(mg_lock_table *t, int member, uint64_t table, uint16_t modes);
+
+/* Returns the modes in which the locker's batch is reported to hold the row, one bit each. */
+extern uint16_t mg_notice_reported_modes(mg_lock_table *t, const mg_locker *locker, uint64_t key);
+
+/* Returns the locker's first reported row if "after" is NULL, and else the next; or NULL. */
+extern const mg_lock *mg_notice_next_report(const mg_locker *locker, const mg_lock *after);
 
 /* ---- graph.c ---- */
 
@@ -536,6 +577,9 @@ extern bool mg_escalation_excludes(mg_lock_table *t, int member, uint64_t table,
 								   uint16_t strengths);
 
 /* ---- escalation.c ---- */
+
+/* Is this an escalation beside another member's batch lock, or the reverse?  It is then denied. */
+extern bool mg_escalation_meets_batch(mg_lock_table *t, const mg_lock *lock);
 
 /* Does "other" keep this lock waiting by such a conflict? */
 extern bool mg_escalation_is_blocked_by(mg_lock_table *t, const mg_lock *lock,

@@ -52,6 +52,23 @@ is_locked_by_another(mg_lock_table *t, int member, mg_key key)
 							 mode_of(mg_key_get_strength(key)));
 }
 
+/* Is the key the mark of a table in which another member's batch may hold the row? */
+static bool
+is_batched_by_another(mg_lock_table *t, int member, mg_key key)
+{
+	for (int strength = MG_KEY_KEY_SHARE; t->n_batch_locks > 0 && strength <= MG_KEY_UPDATE;
+		 strength++)
+	{
+		/* Marking a mark again gives the name. */
+		uint64_t	table = mg_key_get_hash(mg_scope_mark(key, (mg_key_strength) strength));
+		uint16_t	excluded = mg_lock_conflicts(mode_of((mg_key_strength) strength));
+
+		if (mg_notice_meets_batch(t, member, table, excluded))
+			return true;
+	}
+	return false;
+}
+
 /* Is the key the mark of a table whose rows another member has locked by an escalation? */
 static bool
 is_escalated_by_another(mg_lock_table *t, int member, mg_key key)
@@ -84,6 +101,7 @@ mg_lock_table_pass(mg_lock_table *t, int member, const mg_writeset *ws, mg_seqno
 
 		if (is_kept_by_another(t, member, key, request) || is_locked_by_another(t, member, key))
 			passes = false;
+		passes = passes && !is_batched_by_another(t, member, key);
 		passes = passes && !is_escalated_by_another(t, member, key);
 	}
 	for (uint32_t i = 0; passes && i < ws->header.n_keys; i++)
