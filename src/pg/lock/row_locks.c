@@ -80,35 +80,6 @@ begin_work(MgRowLocks *work, Relation rel)
 	return true;
 }
 
-/* Notes how this existing row is named. */
-static void
-note_naming(MgRowLocks *work, TupleTableSlot *row)
-{
-	HeapTuple	tuple = ExecFetchSlotHeapTuple(row, false, NULL);
-
-	work->was_updated = (tuple->t_data->t_infomask & HEAP_UPDATED) != 0;
-	work->by_content = mgrepl_keys_locked_by_content(work->keys, row);
-}
-
-/*
- * FOR KEY SHARE permits updates, and a name made from the content changes with them.  So it also
- * locks the table's updated rows against FOR UPDATE and deletion.  These two modes conflict with
- * each other, but neither conflicts with itself.  A row that was never updated has had only one
- * name, so the lock on that name is enough.
- */
-static bool
-lock_updated_rows(const MgRowLocks *work, uint64 table, bool wait)
-{
-	mg_key_strength strength = mg_key_get_strength(work->list.keys[0].key);
-	mg_row_key	all = {.table = table,.key = table};
-
-	if (strength == MG_KEY_KEY_SHARE)
-		return mgrepl_hold_row_keys(&all, 1, MG_LOCK_ROW_EXCLUSIVE, wait);
-	if (strength == MG_KEY_UPDATE && work->was_updated)
-		return mgrepl_hold_row_keys(&all, 1, MG_LOCK_SHARE, wait);
-	return true;
-}
-
 /* Returns true if the leader will check the keys at the commit instead. */
 static bool
 stays_unlocked(const MgRowLocks *work)
@@ -121,10 +92,8 @@ stays_unlocked(const MgRowLocks *work)
 static bool
 hold(MgRowLocks *work, mg_lock_mode table_mode, bool wait)
 {
-	uint64		table = mgrepl_keys_table(work->keys);
-
-	return mgrepl_hold_rows(table, table_mode, work->list.keys, work->list.n, wait) &&
-		(!work->by_content || lock_updated_rows(work, table, wait));
+	return mgrepl_hold_rows(mgrepl_keys_table(work->keys), table_mode, work->list.keys,
+							work->list.n, wait);
 }
 
 static void
@@ -287,7 +256,7 @@ mgrepl_row_locks_before_change(MgRowLocks *work, Relation rel, ItemPointer tid,
 		mgrepl_keys_to_lock(work->keys, rel, old_row, new_row, true, &work->list);
 	if (work->list.n > 0)
 	{
-		note_naming(work, old_row);
+		work->by_content = mgrepl_keys_locked_by_content(work->keys, old_row);
 		reach_row(work->list.keys[0].key, old_row);
 		if (new_row != NULL && mgrepl_row_locks_at_last_row)
 			mgrepl_keys_referenced(work->keys, rel, old_row, new_row, &work->referenced);
@@ -387,12 +356,13 @@ key_of_newest(MgRowLocks *work, ItemPointerData tid, mg_key_strength strength)
 	work->newest = tid;
 	if (found)
 		key = mgrepl_keys_row_to_lock(work->keys, row, strength);
-	work->by_content = false;
+	work->by_content = key.key != 0 && mgrepl_keys_locked_by_content(work->keys, row);
+
+	/* A lock on a name that each update changes must block updates; see heap_mode_for(). */
+	if (work->by_content && strength == MG_KEY_KEY_SHARE)
+		key.key = mg_key_make(key.key, MG_KEY_SHARE);
 	if (key.key != 0)
-	{
-		note_naming(work, row);
 		reach_row(key.key, row);
-	}
 	work->list.n = 0;
 	mgrepl_keys_list_names(work->keys, row, key, &work->list);
 	ExecDropSingleTupleTableSlot(row);
@@ -406,10 +376,8 @@ lock_newest(MgRowLocks *work, ItemPointerData tid, mg_key_strength strength, boo
 {
 	for (mg_row_key key; (key = key_of_newest(work, tid, strength)).key != 0; held.key = key.key)
 	{
-		/* Updates may have led back to the same content, by way of other names. */
 		if (key.key == held.key)
-			return !work->by_content ||
-				lock_updated_rows(work, mgrepl_keys_table(work->keys), wait);
+			return true;
 		mgrepl_held_rows_release(held.mark);	/* the outdated key */
 		held.mark = mgrepl_held_locks_mark();
 		if (!stays_unlocked(work) && !hold(work, MG_LOCK_ROW_SHARE, wait))
@@ -438,6 +406,16 @@ mgrepl_row_locks_adopt(mg_key name, uint32 mark)
 	adopted = (HeldName) {name, mark};
 }
 
+/*
+ * FOR KEY SHARE acts as FOR SHARE on a row that is named by its content.  The heap must do the
+ * same, because an update on this node would otherwise rename the row beside the lock.
+ */
+static LockTupleMode
+heap_mode_for(const MgRowLocks *work, LockTupleMode mode)
+{
+	return work->by_content && mode == LockTupleKeyShare ? LockTupleShare : mode;
+}
+
 TM_Result
 mgrepl_row_locks_lock(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTableSlot *row,
 					  CommandId command, LockTupleMode mode, LockWaitPolicy policy, uint8 flags,
@@ -448,6 +426,7 @@ mgrepl_row_locks_lock(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTab
 	TM_Result	result;
 	MgRowLocks	work;
 	mg_key_strength strength = mgrepl_locks_strength_of_mode(mode);
+	LockTupleMode heap_mode = mode;
 
 	adopted = no_name;
 	while (begin_work(&work, rel))
@@ -463,22 +442,25 @@ mgrepl_row_locks_lock(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTab
 							RelationGetRelationName(rel))));
 		if (!granted)
 			return release_if_gone(TM_WouldBlock, mark);
-		if (!work.by_content || mode == LockTupleKeyShare ||
-			(flags & TUPLE_LOCK_FLAG_FIND_LAST_VERSION) == 0)
+		heap_mode = heap_mode_for(&work, mode);
+		if (!work.by_content || (flags & TUPLE_LOCK_FLAG_FIND_LAST_VERSION) == 0)
 			break;
 
 		/* Each update renames such a row, so the heap must not lock a later version by itself. */
 		mgrepl_takeover_enter(rel);
-		if (mgrepl_heap.tuple_lock(rel, &work.newest, snapshot, row, command, mode, policy, 0,
+		if (mgrepl_heap.tuple_lock(rel, &work.newest, snapshot, row, command, heap_mode, policy, 0,
 								   failure) != TM_Updated)
 			break;
 		mgrepl_held_rows_release(mark);
 		CHECK_FOR_INTERRUPTS();
 	}
 	mgrepl_takeover_enter(rel);
-	result = mgrepl_heap.tuple_lock(rel, tid, snapshot, row, command, mode, policy, flags, failure);
+	result = mgrepl_heap.tuple_lock(rel, tid, snapshot, row, command, heap_mode, policy, flags,
+									failure);
 	if (result == TM_Ok && !mgrepl_foreign_key_is_lock(mode))
 		mgrepl_unsent_row_locked(rel, &row->tts_tid, mode);
+	else if (result == TM_Ok && heap_mode != mode)
+		mgrepl_unsent_note();	/* appliers check the foreign key with FOR KEY SHARE */
 
 	/* A transaction of this node may have changed the key while the heap waited for it. */
 	if (result == TM_Ok && failure->traversed && policy == LockWaitBlock &&

@@ -27,7 +27,6 @@ typedef struct MgRowLocks
 	MgKeyList	drawn;			/* those of "list" that have a drawn value */
 	MgKeyList	referenced;		/* see mgrepl_keys_referenced() */
 	bool		by_content;		/* the first key names an existing row by its content */
-	bool		was_updated;	/* ... and an update has made that version of the row */
 	ItemPointerData newest;		/* the version from which a locked row has its name */
 	uint32		mark;			/* the transaction's locks before the call */
 	MemoryContext context;		/* of the keys; NULL if the rows get no locks */

@@ -154,13 +154,15 @@ sub _selects_updated_row
 	  && $expected->{later} eq 'ERROR 40001' && _same($got, $one_server->('holder second'));
 }
 
-# Returns true if one text takes FOR KEY SHARE, and the other can remove or lock an updated row.
-sub _shares_beside_updated_row
+# Returns true if the outcome is that of one server with FOR SHARE.  If that is a deadlock, its
+# victim depends on timing.
+sub _acts_as_share
 {
-	my ($shape, $sharer, $other) = @_;
-	my $was_updated = $shape->{name} eq 'keyless_updated' ? qr// : qr/ SET .*;.*/s;
+	my (undef, $got, undef, $one_server) = @_;
+	my $shared = $one_server->('shared');
 
-	return $sharer =~ /FOR KEY SHARE/ && $other =~ /$was_updated(?:DELETE|FOR UPDATE)/;
+	return _same($got, $shared, qw(held waits meeting later end rows))
+	  || all { MgPairs::Runner::text_of($_) =~ /ERROR 40P01/ } $got, $shared;
 }
 
 # Returns true if one text takes KEY SHARE, and the other locks FOR UPDATE because it assigns a key.
@@ -337,22 +339,13 @@ our @entries = (
 	},
 	{
 		dimensions => ['keyless'],
-		manual => 'any row of that table that has ever been updated',
-		reason => 'An update renames such a row, and the lock must cover names that do not exist yet.',
+		manual => '`FOR KEY SHARE` acts as `FOR SHARE`',
+		reason => 'An update renames such a row, so a lock that permitted updates would lose it.',
 		case   => {
 			shape   => shape('keyless_updated'),
 			held    => ['SELECT * FROM t WHERE id = $1 + 1 FOR KEY SHARE'],
-			meeting => in_block('DELETE FROM t WHERE id = $1 + 2') },
-		explains => sub {
-			my ($pair, $got, $expected, $one_server) = @_;
-			my ($held, $meeting) = map { join ';', @{ $pair->{$_} } } qw(held meeting);
-			my @locks = (
-				_shares_beside_updated_row($pair->{shape}, $held, $meeting) ? 't FOR KEY SHARE' : (),
-				_shares_beside_updated_row($pair->{shape}, $meeting, $held) ? 't FOR UPDATE'    : ());
-
-			return @locks && (_waits_then_continues($got, $expected, $one_server)
-				|| _finds_locked($pair, $got, $one_server, @locks));
-		},
+			meeting => in_block('UPDATE t SET v = 1 WHERE id = $1 + 1') },
+		explains => \&_acts_as_share,
 	},
 	{
 		dimensions => [qw(ddl roles operators)],

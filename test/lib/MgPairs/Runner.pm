@@ -298,12 +298,15 @@ sub _run_serially
 #   ROLLBACK        the holder rolls back
 #   held only       the holder omits its later statements
 #   patient         the second session omits NOWAIT and SKIP LOCKED
+#   shared          FOR SHARE replaces FOR KEY SHARE
 #   first SQL       the holder starts with this statement
 #   holder second   these transactions run serially; any order and subset is valid
 sub variants
 {
 	my ($self, $pair, $end) = @_;
 	my @patient = map { s/ (?:NOWAIT|SKIP LOCKED)//r } @{ $pair->{meeting} };
+	my %shared  = map { $_ => [ map { s/FOR KEY SHARE/FOR SHARE/gr } @{ $pair->{$_} } ] }
+	  grep { $pair->{$_} } qw(held meeting later);
 	my %outcomes;
 
 	return sub {
@@ -314,6 +317,7 @@ sub variants
 			$name eq 'ROLLBACK'  ? $self->run($pair, 'ROLLBACK')
 		  : $name eq 'held only' ? $self->run({ %$pair, later   => undef },     $end)
 		  : $name eq 'patient'   ? $self->run({ %$pair, meeting => \@patient }, $end)
+		  : $name eq 'shared'    ? $self->run({ %$pair, %shared }, $end)
 		  : $first               ? $self->run({ %$pair, begin   => "$pair->{begin}; $first" }, $end)
 		  :                        $self->_run_serially($pair, $end, split / /, $name);
 	};

@@ -94,9 +94,8 @@ my @cases = (
 after_commit(@$_) for @cases;
 
 must($two, 'BEGIN; SELECT FROM keyless WHERE v = 3 FOR KEY SHARE');
-must($one, 'UPDATE keyless SET v = 4 WHERE v = 3');
-ok(start_waiting($watcher, $three, 'DELETE FROM keyless WHERE v = 4 RETURNING v'),
-	'FOR KEY SHARE outlasts an update in a table without a key');
+ok(start_waiting($watcher, $three, 'UPDATE keyless SET v = 4 WHERE v = 3 RETURNING v'),
+	'FOR KEY SHARE blocks an update in a table without a key');
 must($two, 'COMMIT');
 is(outcome($three->finish), 4, '... until its transaction ends');
 

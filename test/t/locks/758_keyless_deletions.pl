@@ -1,12 +1,14 @@
 # In a table without a key, removing rows does not conflict with adding equal ones.  Appliers still
-# remove a row only after its insertion, and only once.  FOR KEY SHARE protects its row from removal.
+# remove a row only after its insertion, and only once.  FOR KEY SHARE acts as FOR SHARE.
 
 use strict;
 use warnings;
 
 use MgCluster;
-use MgLocks qw(must outcome);
+use MgLocks qw(must outcome start_waiting);
 use Test::More;
+
+MgLogs::expect(qr/lock not available/);
 
 my $c = MgCluster->new(
 	nodes => 3,
@@ -80,7 +82,7 @@ $c->one_behind_the_other(3, 'INSERT INTO delta SELECT 7, 1 FROM generate_series(
 hits_are('2', 'a deletion is applied after the insertion');
 is($c->status(3, 'apply_retries'), $retries, '... at the first attempt');
 
-# FOR KEY SHARE leaves other rows free, and still protects its own row after an update.
+# FOR KEY SHARE blocks changes of its row, and leaves other rows free even if they were updated.
 must($_, 'SET mgrepl.mode = transparent') for $one, $two;
 my $share = 'SELECT hits FROM delta WHERE hits = 1 FOR KEY SHARE';
 
@@ -95,15 +97,19 @@ sub attempt
 	return $result;
 }
 
-reset_rows('VALUES (7, 1), (7, 2)');
+reset_rows('VALUES (7, 0), (7, 1)');
+must($one, 'UPDATE delta SET hits = hits + 1');
 must($one, "BEGIN; $share");
 is(attempt('SELECT hits FROM delta FOR UPDATE SKIP LOCKED'), 2, 'FOR KEY SHARE locks only its row');
 is(attempt('SET LOCAL lock_timeout = 30000; DELETE FROM delta WHERE hits = 2 RETURNING hits'),
 	2, '... so another one can be deleted');
-must($two, 'UPDATE delta SET hits = 3 WHERE hits = 1');
-is(attempt('SELECT hits FROM delta FOR UPDATE SKIP LOCKED'), 2, '... also after its update');
-is(attempt('SET LOCAL lock_timeout = 100; DELETE FROM delta WHERE hits = 3'),
-	'55P03', '... which does not let it be deleted');
+is(attempt($share), 1, '... and another node can share it');
+for my $node (1, 2)
+{
+	my $update = 'SET mgrepl.mode = transparent; SET lock_timeout = 100; UPDATE delta SET hits = 3';
+
+	is(outcome($c->try($node, "$update WHERE hits = 1")), '55P03', "an update on node $node waits");
+}
 must($one, 'ROLLBACK');
 
 reset_rows('VALUES (7, 1), (7, 2)');
@@ -111,11 +117,11 @@ must($one, 'BEGIN; DELETE FROM delta WHERE hits = 2');
 is(attempt('SELECT hits FROM delta FOR KEY SHARE SKIP LOCKED'), 1, 'a deletion locks only its row');
 must($one, 'ROLLBACK');
 
-# The update is made on node 3, so node 2 has the new version from its applier.
-must($one, "BEGIN; $share");
-$c->sql(3, 'SET mgrepl.mode = transparent; UPDATE delta SET hits = 3 WHERE hits = 1');
-is(attempt('SELECT hits FROM delta FOR UPDATE SKIP LOCKED'), 2, 'the lock follows an applied update');
-must($one, 'ROLLBACK');
+must($one, 'BEGIN; UPDATE delta SET page = 9 WHERE hits = 1');
+ok(start_waiting($c->session(1), $two, 'SELECT page FROM delta WHERE hits = 1 FOR KEY SHARE'),
+	'FOR KEY SHARE waits for an update');
+must($one, 'COMMIT');
+is(outcome($two->finish), 9, '... and returns the new version');
 
 # Each row that a client was told it deleted is gone, on all nodes.
 reset_rows('VALUES (8, 0)');

@@ -127,10 +127,10 @@ free_are('bag', '2|4|4', '... and the second one keeps them');
 must($two, q{COMMIT PREPARED 'q'});
 
 refill();
-must($one, 'BEGIN; SELECT FROM bag WHERE v = 2 FOR KEY SHARE');
-must($two, 'UPDATE bag SET v = 5 WHERE v = 2');
+must($one, 'BEGIN; SELECT FROM coded WHERE code = 2 FOR KEY SHARE');
+must($two, 'UPDATE coded SET v = 5 WHERE code = 2');
 must($one, q{PREPARE TRANSACTION 'p'});
-free_are('bag WHERE v = 5', '0|1|1', 'FOR KEY SHARE follows an update');
+free_are('coded WHERE v = 5', '0|1|1', 'FOR KEY SHARE follows an update');
 must($two, q{COMMIT PREPARED 'p'});
 
 # ---- waiters keep waiting, and other writers of the table do not delay PREPARE ----
