@@ -11,6 +11,7 @@
 #include "bgworkers/provider/provider_int.h"
 #include "bgworkers/worker.h"
 #include "host/os/clock.h"
+#include "pg/identity/copy.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
@@ -103,6 +104,7 @@ mgrepl_provider_wait(MgCondition condition, const char *what, const char *reason
 		ereport(LOG, (errmsg("mgrepl: %s", text), errhint("%s", hint)));
 	}
 	mgrepl_condition_block_start(condition, (MgEvidence) {.detail = text,.remedy = hint});
+	mgrepl_copy_note_blocked_start(condition);
 	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, 1000, MgWaitEvent(MAIN));
 	ResetLatch(MyLatch);
 	(void) mgrepl_worker_interrupts();

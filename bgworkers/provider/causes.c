@@ -16,8 +16,13 @@
 #include "bgworkers/provider/provider_int.h"
 #include "host/os/statefile.h"
 #include "pg/condition/store.h"
+#include "pg/identity/copy.h"
 
 #define LOSS_FILE	"identity_lost"
+#define COPY_REMEDY \
+	"Read its data with mgrepl.dirty_reads = on. To return it to the running cluster, run " \
+	"mgreplctl invite on a member, and mgreplctl join --replace here. For a writable copy, use " \
+	"mgreplctl restore --staging."
 
 static char identity_loss[MG_REASON_BYTES_MAX]; /* empty: none is recorded */
 
@@ -91,14 +96,17 @@ static void
 test_key(bool is_unheard, bool is_open, const char *reason)
 {
 	static const MgEvidence replaced = {
-		.detail = "its name is listed with another key, so its key file was lost or replaced",
+		.detail = "its name is listed with another key, so its key file was lost or replaced, "
+			"or it is a copy from a base backup",
 		.remedy = "Restore the key file and restart the server, or run mgreplctl readmit on that "
 			"node. Neither needs a majority.",
 		.command = "mgreplctl readmit"
 	};
 
+	/* A copy must not take over the key of its original's name. */
 	if (mgrepl_me.key_replaced)
-		mgrepl_condition_set(MG_COND_KEY_UNLISTED, is_unheard || is_open, replaced);
+		mgrepl_condition_set(MG_COND_KEY_UNLISTED, (is_unheard || is_open) &&
+							 !mgrepl_condition_is_raised(MG_COND_DUPLICATE), replaced);
 	else
 		mgrepl_condition_set(MG_COND_KEY_UNLISTED, is_unheard && mgrepl_me.key_unlisted,
 							 (MgEvidence) {.detail = reason});
@@ -143,9 +151,14 @@ raise_superseded(const mg_other_branch *by, const mg_other_branch *other)
 	if (other != NULL && other->primary && mg_branch_outranks(other->branch.id, own))
 		by = other;
 	snprintf(detail, sizeof(detail),
-			 "its branch %s is closed, because branch %s at %s ranks higher",
-			 mg_branch_name_of(own).text, mg_branch_name_of(by->branch.id).text, by->address);
+			 "%sits branch %s is closed, because branch %s at %s ranks higher",
+			 mg_branch_is_copy(own) ? "it is a copy, and " : "", mg_branch_name_of(own).text,
+			 mg_branch_name_of(by->branch.id).text, by->address);
 	format_join_command(command, sizeof(command), by);
+
+	/* The original refuses this node's key, so the command would fail. */
+	if (mg_branch_is_copy(own) && mgrepl_me.key_unlisted)
+		evidence = (MgEvidence) {.detail = detail,.remedy = COPY_REMEDY};
 
 	/* A restore has printed its own commands, which also bring keys and the transfer password. */
 	if (mgrepl_condition_is_raised(MG_COND_CLOSED))
@@ -210,6 +223,24 @@ test_listener(bool is_unheard)
 	mgrepl_condition_set(MG_COND_LISTENS_ON_LOOPBACK, holds, (MgEvidence) {.detail = detail});
 }
 
+static void
+test_copy(bool is_outside)
+{
+	const char *evidence = mgrepl_duplicate_reason();
+	bool		has_key = mgrepl_me.own_key[0] != '\0';
+
+	if (evidence == NULL && is_outside && mg_node_self(mgrepl_me.node) == 0 &&
+		mgrepl_me.ordered_at == 0 && !mg_uuid_is_zero(&mgrepl_me.position.uuid))
+		evidence = mgrepl_copy_evidence((MgOutsider) {
+			.last_view = &mgrepl_me.resume.voters,
+			.address = mgrepl_provider_own_address(),
+			.has_key = has_key,
+			.is_key_listed = has_key && !mgrepl_me.key_unlisted,
+			.has_seeds = mgrepl_me.seeds[0] != '\0'
+		});
+	mgrepl_condition_set(MG_COND_DUPLICATE, evidence != NULL, (MgEvidence) {.detail = evidence});
+}
+
 const mg_branch *
 mgrepl_provider_containing_branch(void)
 {
@@ -225,14 +256,14 @@ mgrepl_provider_test_causes(MgNodeState state)
 	const char *reason = mgrepl_shared->state_reason;
 	bool		is_unheard = state == MG_NODE_NON_PRIMARY || state == MG_NODE_PRIMARY;
 
-	mgrepl_condition_set(MG_COND_DUPLICATE, mgrepl_duplicate_reason() != NULL,
-						 (MgEvidence) {.detail = mgrepl_duplicate_reason()});
+	test_copy(is_unheard || state == MG_NODE_OPEN);
 	mgrepl_condition_set(MG_COND_KEEPS_TRANSACTIONS,
 						 state == MG_NODE_INCONSISTENT && mgrepl_kept_exists(),
 						 (MgEvidence) {.detail = mgrepl_shared->kept_by});
 	test_other_branch(is_unheard || state == MG_NODE_OPEN, reason);
 	test_two_branches(state == MG_NODE_SYNCED || state == MG_NODE_DONOR);
-	mgrepl_condition_set(MG_COND_SETTING_CHANGED, is_unheard && mgrepl_me.setting_remedy != NULL,
+	mgrepl_condition_set(MG_COND_SETTING_CHANGED, is_unheard && mgrepl_me.setting_remedy != NULL &&
+						 !mgrepl_condition_is_raised(MG_COND_DUPLICATE),
 						 (MgEvidence) {.detail = reason,.remedy = mgrepl_me.setting_remedy});
 	test_listener(is_unheard);
 	test_key(is_unheard, state == MG_NODE_OPEN && identity_loss[0] != '\0', reason);

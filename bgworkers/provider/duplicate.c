@@ -49,7 +49,7 @@ mgrepl_duplicate_follow_core(void)
 	ereport(WARNING,
 			(errmsg("mgrepl: %s", reason),
 			 errhint("To add this server to the cluster, give it its own mgrepl.node_name and call "
-					 "mgrepl.join(). To replace the original, stop that one first.")));
+					 "mgrepl.join(). To read it, set mgrepl.dirty_reads = on.")));
 	return true;
 }
 

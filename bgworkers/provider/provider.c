@@ -249,7 +249,13 @@ open_host(void)
 		closedir(dir);
 	}
 	while (mg_transport_open(&net, &mgrepl_me.transport, reason) != MG_OK)
-		mgrepl_provider_wait_for_remedy(MG_COND_CANNOT_LISTEN, "could not start network communication: ", reason, "Check mgrepl.listen_address.");
+	{
+		/* A volume snapshot has no other sign of being a copy. */
+		if (errno == EADDRNOTAVAIL && mgrepl_flag_file_exists(".", MG_LAST_VIEW_FILE))
+			strlcat(reason, "; this server may be a copy of a node from another machine", sizeof(reason));
+		mgrepl_provider_wait_for_remedy(MG_COND_CANNOT_LISTEN, "could not start network communication: ", reason,
+										"Check mgrepl.listen_address. To read or dump a copy, set mgrepl.dirty_reads = on.");
+	}
 	explicit_bzero(credentials.secret, sizeof(credentials.secret));
 	mgrepl_provider_file_path(mgrepl_me.state_path, sizeof(mgrepl_me.state_path), "node.state");
 	mgrepl_me.replica.log = mgrepl_me.log;

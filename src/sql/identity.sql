@@ -81,7 +81,7 @@ BEGIN
     LOOP
         IF clock_timestamp() > deadline THEN
             RAISE 'node "%" is running with another key', readmit.name USING ERRCODE = 'object_in_use',
-                HINT = 'To replace that node by a copy, stop it first.';
+                HINT = 'This server is a copy of that node. To add it to the cluster, give it its own name, and invite it.';
         END IF;
         PERFORM pg_sleep(0.1);
     END LOOP;

@@ -170,14 +170,19 @@ mgrepl_node_require(uint32 service)
 {
 	MgConditionSet obstacles = mgrepl_node_obstacles(service);
 	bool		reads = (service & (MG_SERVE_READS | MG_SERVE_CURRENT_READS)) != 0;
+	MgConditionSet named;
 	const MgConditionRow *row;
 	const char *detail;
 	bool		needs_operator;
 
 	if (likely(obstacles == 0))
 		return;
-	row = mgrepl_conditions_first(obstacles);
-	detail = public_detail(pg_rightmost_one_pos64(obstacles));
+
+	/* That the server is a copy also explains a failed check of its start. */
+	named = (obstacles & MG_COND_BIT(MG_COND_DUPLICATE)) != 0 ?
+		MG_COND_BIT(MG_COND_DUPLICATE) : obstacles;
+	row = mgrepl_conditions_first(named);
+	detail = public_detail(pg_rightmost_one_pos64(named));
 	needs_operator = mgrepl_conditions_sqlstate(obstacles) != ERRCODE_CANNOT_CONNECT_NOW;
 	ereport(ERROR,
 			(errcode(mgrepl_conditions_sqlstate(obstacles)),

@@ -235,11 +235,11 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.forbids = MG_SERVE_EVERYTHING,
 		.is_cause = true,
 		.finding = "it is a copy of a member",
-		.consequence = "it would take the place of its original at that node's next restart",
+		.consequence = "it serves no clients, and must not take the place of its original",
 		.clears = "with mgrepl.join() or mgrepl.bootstrap()",
-		.remedy = "To add it to the cluster, give it its own mgrepl.node_name and key, and run "
-			"SELECT mgrepl.join(). To use it separately, isolate it from the members and run "
-			"SELECT mgrepl.bootstrap(force => true).",
+		.remedy = "To read or dump it, set mgrepl.dirty_reads = on. To add it to the cluster, give "
+			"it its own mgrepl.node_name, addresses and key, and run SELECT mgrepl.join(). If its "
+			"cluster is lost, run SELECT mgrepl.bootstrap(force => true).",
 	},
 	[MG_COND_KEEPS_TRANSACTIONS] = {
 		.code = "keeps_transactions",
