@@ -489,8 +489,13 @@ has_changed(sim_host *h, sim_conn *c)
 		if (w->now < c->retry_us)
 			return false;
 		c->retry_us = w->now + between(w, 10 * MS, 60 * MS);
-		if (!to->running || to->paused || !through || c->moved)
+		if (!to->running || to->paused || !through || c->moved || to->has_new_key)
 			return false;
+		if (h->has_new_key)
+		{
+			c->refused_by_primary = to->is_primary;
+			return false;
+		}
 		c->reaches = to->index;
 		c->life = to->life;
 		c->broken_us = 0;
@@ -528,8 +533,29 @@ mg_transport_links(mg_transport *transport, mg_transport_link_cb cb, void *arg)
 }
 
 void
+mg_transport_set_primary(mg_transport *transport, bool is_primary)
+{
+	of_transport(transport)->is_primary = is_primary;
+}
+
+int
+mg_transport_next_refusal(mg_transport *transport)
+{
+	sim_host   *h = of_transport(transport);
+
+	for (int p = 0; p < MG_PEERS_MAX && h->has_new_key; p++)
+		if (h->conn[p].to >= 0 && h->conn[p].refused_by_primary)
+		{
+			h->conn[p].refused_by_primary = false;
+			return p;
+		}
+	return -1;
+}
+
+void
 machine_close(sim_host *h)
 {
+	h->is_primary = false;
 	h->n_read = h->n_inbox;
 	inbox_settle(h);
 	for (int p = 0; p < MG_PEERS_MAX; p++)

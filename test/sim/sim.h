@@ -187,6 +187,7 @@ typedef struct sim_conn
 	bool		reset;			/* it has been closed, which is not reported yet */
 	bool		moved;			/* it listens at another port by now */
 	bool		up;
+	bool		refused_by_primary; /* and that is not reported yet */
 	uint32_t	life;			/* of the process at the other end */
 	int64_t		broken_us;		/* since when nothing gets through, 0: it does */
 	int64_t		patience_us;	/* then it is reported */
@@ -386,6 +387,8 @@ typedef struct sim_host
 	bool		resumes;		/* its generation is over: the process ends, and starts again */
 	bool		quiet;			/* its end was not told to anybody */
 	uint32_t	life;
+	bool		has_new_key;	/* no other host knows its key */
+	bool		is_primary;		/* what it tells such a host when it refuses it */
 	sim_conn	conn[MG_PEERS_MAX];
 	sim_frame **inbox;
 	size_t		n_inbox;

@@ -24,6 +24,8 @@
 
 #include <stdio.h>
 
+#include "core/copy.h"
+
 #define NOTICE_VALID_US		INT64_C(10000000)
 #define INVITATION_US		INT64_C(10000000)
 #define OWN_BRANCH_FIRST_US	INT64_C(500000) /* the own branch gets this long to answer, too */
@@ -189,6 +191,13 @@ encode_notice(mg_node *node, int i, const char *address, const mg_branch *branch
 	mg_msg_end(b, mark);
 }
 
+/* Diverged members can keep a leader among themselves, but they serve nothing. */
+static bool
+is_primary(const mg_node *node)
+{
+	return mg_leader_is_there(node) && !node->differs && mg_node_superseded_by(node) == NULL;
+}
+
 static void
 put_notice(mg_node *node, int i, uint64_t whom, uint8_t flags)
 {
@@ -196,9 +205,7 @@ put_notice(mg_node *node, int i, uint64_t whom, uint8_t flags)
 	if (i < 0)
 		return;
 	MG_ASSERT((flags & NOTICE_INVITES) == 0 || whom != 0);
-
-	/* Diverged members can keep a leader among themselves, but they serve nothing. */
-	if (mg_leader_is_there(node) && !node->differs && mg_node_superseded_by(node) == NULL)
+	if (is_primary(node))
 		flags |= NOTICE_PRIMARY;
 	encode_notice(node, i, node->config.address, &node->branches.own, whom, flags);
 }
@@ -525,6 +532,32 @@ mg_branch_takes(mg_node *node, const mg_frame_header *fh, mg_msg_type type, mg_r
 		return true;
 	}
 	return type == MG_MSG_REFUSE && take_notice(node, fh, body);
+}
+
+/* ---- copies whose key is refused ---- */
+
+bool
+mg_node_closes_copies(const mg_node *node)
+{
+	return node->self != 0 && !mg_is_arbitrator(node) && is_primary(node);
+}
+
+/*
+ * This node is in the primary component of its branch and the peer is not, so the peer is on another
+ * branch.  A refusal does not name that.  The parent stands for it, or else the initial branch.
+ */
+void
+mg_copy_on_refusal(mg_node *node, int peer)
+{
+	const mg_branch *own = &node->branches.own;
+	notice		n = {.branch.id = mg_branch_outranks(own->parent, own->id) ? own->parent : 0};
+
+	if (peer < 0 || peer >= MG_PEERS_MAX || node->peers[peer].kind != MG_PEER_GONE ||
+		node->peers[peer].member != 0 || !mg_state_is_synced(node->state) ||
+		!mg_branch_is_copy(own->id))
+		return;
+	snprintf(n.address, sizeof(n.address), "%s", node->peers[peer].address);
+	supersede(node, &n);
 }
 
 /* ---- for the owner ---- */

@@ -123,19 +123,19 @@ read_question(void *doorman, part asked[ASKED_PARTS + 1])
 
 /* Version, number, status, text, User-Id, nothing else.  A "user_id" of NULL refuses the client. */
 static void
-send_reply(void *doorman, const part *number, const char *user_id)
+send_reply(void *doorman, const part *number, const char *user_id, bool is_primary)
 {
 	answer(doorman, "1.0", 3, true);
 	answer(doorman, number->bytes, (size_t) number->len, true);
-	answer(doorman, user_id != NULL ? "200" : "400", 3, true);
+	answer(doorman, user_id != NULL ? "200" : is_primary ? "500" : "400", 3, true);
 	answer(doorman, "", 0, true);
 	answer(doorman, user_id != NULL ? user_id : "", user_id != NULL ? strlen(user_id) : 0, true);
 	answer(doorman, "", 0, false);
 }
 
 bool
-mg_curve_answer(void *doorman, const mg_credentials *credentials, const mg_known_peer **known,
-				char address[MG_ADDRESS_BYTES_MAX])
+mg_curve_answer(void *doorman, const mg_credentials *credentials, bool is_primary,
+				const mg_known_peer **known, char address[MG_ADDRESS_BYTES_MAX])
 {
 	part		asked[ASKED_PARTS + 1];
 	char		key[MG_KEY_TEXT_BYTES] = "";
@@ -152,7 +152,7 @@ mg_curve_answer(void *doorman, const mg_credentials *credentials, const mg_known
 		*known = mg_credentials_find(credentials, key);
 		snprintf(address, MG_ADDRESS_BYTES_MAX, "%.*s", asked[ASKED_ADDRESS].len, asked[ASKED_ADDRESS].bytes);
 	}
-	send_reply(doorman, &asked[ASKED_NUMBER], *known != NULL ? key : NULL);
+	send_reply(doorman, &asked[ASKED_NUMBER], *known != NULL ? key : NULL, is_primary);
 	return true;
 }
 
@@ -163,6 +163,6 @@ mg_curve_answer_keyless(void *doorman, bool (*admits) (void *arg), void *arg)
 
 	if (read_question(doorman, asked) == 0)
 		return false;
-	send_reply(doorman, &asked[ASKED_NUMBER], admits(arg) ? "" : NULL);
+	send_reply(doorman, &asked[ASKED_NUMBER], admits(arg) ? "" : NULL, false);
 	return true;
 }

@@ -24,13 +24,16 @@ extern bool mg_curve_be_client(void *socket, const uint8_t secret[MG_KEY_BYTES],
  */
 extern void *mg_curve_be_server(void *context, void *socket, const uint8_t secret[MG_KEY_BYTES]);
 
+/* The status with which a primary node refuses a key (core/copy.h).  Other nodes use 400. */
+#define MG_CURVE_PRIMARY_STATUS	500
+
 /*
  * Answers the next question, if there is one (false: there is none, and the doorman's
  * descriptor tells of the next).  *known is NULL for one who is refused.  The frames of
  * others come with their public key as "User-Id".
  */
-extern bool mg_curve_answer(void *doorman, const mg_credentials *credentials, const mg_known_peer **known,
-							char address[MG_ADDRESS_BYTES_MAX]);
+extern bool mg_curve_answer(void *doorman, const mg_credentials *credentials, bool is_primary,
+							const mg_known_peer **known, char address[MG_ADDRESS_BYTES_MAX]);
 
 /* The same for a server without keys.  "admits" is called after the question has been read. */
 extern bool mg_curve_answer_keyless(void *doorman, bool (*admits) (void *arg), void *arg);

@@ -45,6 +45,8 @@ struct mg_keyring
 	bool		(*say) (void *arg, const char *line);
 	void	   *arg;
 	uint32_t	arbitrators;	/* slots whose last handshake was with an arbitrator's key */
+	uint32_t	refusals;		/* slots that a primary server has refused, until that is reported */
+	bool		is_primary;		/* what this node tells the clients that it refuses */
 	attempt		peers[MG_TRANSPORT_PEERS_MAX];
 	remembered	remembered[MG_TRANSPORT_PEERS_MAX];
 	complaint	complaints[MG_TRANSPORT_PEERS_MAX];
@@ -213,6 +215,27 @@ mg_keyring_stranger(mg_keyring *k, const char *address)
 	(void) k->say(k->arg, line);
 }
 
+void
+mg_keyring_set_primary(mg_keyring *k, bool is_primary)
+{
+	k->is_primary = is_primary;
+}
+
+bool
+mg_keyring_is_primary(const mg_keyring *k)
+{
+	return k->is_primary;
+}
+
+int
+mg_keyring_next_refusal(mg_keyring *k)
+{
+	int			peer = k->refusals != 0 ? __builtin_ctz(k->refusals) : -1;
+
+	k->refusals &= k->refusals - 1;
+	return peer;
+}
+
 /* ---- which key is at an address ---- */
 
 static remembered *
@@ -248,6 +271,7 @@ void
 mg_keyring_hang_up(mg_keyring *k, int peer)
 {
 	k->peers[peer] = (attempt) {0};
+	k->refusals &= ~(UINT32_C(1) << peer);
 }
 
 const char *
@@ -310,7 +334,9 @@ mg_keyring_failed(mg_keyring *k, int peer, mg_mishap mishap)
 		"is reachable but does not complete the handshake: check that it is an mgrepl node and that its key is in this node's list" :
 		"is reachable but does not complete the handshake: check that it is an mgrepl node and that, like this node, it uses no keys";
 
-	if (mishap == MG_MISHAP_REFUSED)
+	if (mishap == MG_MISHAP_REFUSED_BY_PRIMARY && mg_keyring_answerer(k, peer) != NULL)
+		k->refusals |= UINT32_C(1) << peer;
+	if (mishap == MG_MISHAP_REFUSED || mishap == MG_MISHAP_REFUSED_BY_PRIMARY)
 	{
 		complain(k, peer, k->in_use ? "refuses this node: this node's key is not in its list or has expired" :
 				 "refuses this node: without keys, both must run as the same system user");

@@ -51,6 +51,11 @@ extern bool mg_keyring_take_cut(mg_keyring *k, int peer);
 /* A client from that address was refused, because its key is not known, or without keys for its user. */
 extern void mg_keyring_stranger(mg_keyring *k, const char *address);
 
+/* As mg_transport_set_primary and mg_transport_next_refusal */
+extern void mg_keyring_set_primary(mg_keyring *k, bool is_primary);
+extern bool mg_keyring_is_primary(const mg_keyring *k);
+extern int	mg_keyring_next_refusal(mg_keyring *k);
+
 /* A slot gets an address, or loses it. */
 extern void mg_keyring_dial(mg_keyring *k, int peer, const mg_host_address *to, int port);
 extern void mg_keyring_hang_up(mg_keyring *k, int peer);
@@ -79,6 +84,7 @@ typedef enum mg_mishap
 	MG_MISHAP_WRONG,			/* bytes that the protocol does not allow */
 	MG_MISHAP_FOREIGN,			/* only one end has keys, or the other end is no node */
 	MG_MISHAP_REFUSED,			/* the server does not know this node's key, or refuses its user */
+	MG_MISHAP_REFUSED_BY_PRIMARY,	/* the same for a key, from a server that is primary */
 	MG_MISHAP_OTHER_USER		/* without keys: the server is not a process of the permitted user */
 } mg_mishap;
 

@@ -429,8 +429,10 @@ hear_peer(mg_plain *p, outgoing *o)
 		p->changed |= UINT32_C(1) << (o - p->peers);
 		set_timer(p);
 	}
+	else if (step == MG_ZMTP_REFUSED)
+		handshake_failed(p, o, o->zmtp.is_primary ? MG_MISHAP_REFUSED_BY_PRIMARY : MG_MISHAP_REFUSED);
 	else if (step != MG_ZMTP_GOES_ON)
-		handshake_failed(p, o, step == MG_ZMTP_REFUSED ? MG_MISHAP_REFUSED : step == MG_ZMTP_FOREIGN ? MG_MISHAP_FOREIGN : MG_MISHAP_WRONG);
+		handshake_failed(p, o, step == MG_ZMTP_FOREIGN ? MG_MISHAP_FOREIGN : MG_MISHAP_WRONG);
 }
 
 static void
@@ -668,6 +670,7 @@ hear_visitor(mg_plain *p, incoming *c)
 
 	if (!c->open || c->ready)
 		return;					/* of a closed descriptor that a child process still has */
+	c->zmtp.is_primary = mg_keyring_is_primary(p->keyring);
 	if (!shake_hands(&c->zmtp, c->fd, &step) || step == MG_ZMTP_WRONG || step == MG_ZMTP_FOREIGN)
 		drop_incoming(p, c);
 	else if (step == MG_ZMTP_MISTAKEN)

@@ -730,6 +730,18 @@ mg_transport_arbitrators(const mg_transport *t)
 	return mg_keyring_arbitrators(t->keyring);
 }
 
+void
+mg_transport_set_primary(mg_transport *t, bool is_primary)
+{
+	mg_keyring_set_primary(t->keyring, is_primary);
+}
+
+int
+mg_transport_next_refusal(mg_transport *t)
+{
+	return mg_keyring_next_refusal(t->keyring);
+}
+
 static bool
 take_frame(mg_transport *t, const void **bytes, size_t *len)
 {

@@ -108,6 +108,13 @@ extern const mg_known_peer *mg_transport_answerer(const mg_transport *transport,
 extern uint32_t mg_transport_arbitrators(const mg_transport *transport);
 
 /*
+ * A node tells a client whose key it refuses whether it is primary (core/copy.h).  The second
+ * function returns, once, a slot whose server has proved a known key and refused so, or else -1.
+ */
+extern void mg_transport_set_primary(mg_transport *transport, bool is_primary);
+extern int	mg_transport_next_refusal(mg_transport *transport);
+
+/*
  * Sends a copy of the bytes.  MG_E_FULL, MG_E_NOT_FOUND (slot not open, or
  * mg_transport_links has not reported its link as up), MG_E_TOO_BIG (over
  * frame_bytes_max), MG_E_IO.  In each case nothing was sent.

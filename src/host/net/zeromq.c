@@ -561,8 +561,9 @@ try_again(mg_zeromq *z)
 static mg_mishap
 mishap_of(uint16_t event, int32_t error)
 {
-	return event == ZMQ_EVENT_HANDSHAKE_FAILED_AUTH ? MG_MISHAP_REFUSED :
-		event == ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL ? MG_MISHAP_CLOSED :
+	if (event == ZMQ_EVENT_HANDSHAKE_FAILED_AUTH)
+		return error == MG_CURVE_PRIMARY_STATUS ? MG_MISHAP_REFUSED_BY_PRIMARY : MG_MISHAP_REFUSED;
+	return event == ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL ? MG_MISHAP_CLOSED :
 		error == ZMQ_PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH ? MG_MISHAP_FOREIGN : MG_MISHAP_WRONG;
 }
 
@@ -698,7 +699,8 @@ answer_at_door(mg_zeromq *z)
 
 	while (z->credentials == NULL && mg_curve_answer_keyless(z->doorman, has_no_intruder, z))
 		;
-	while (z->credentials != NULL && mg_curve_answer(z->doorman, z->credentials, &known, address))
+	while (z->credentials != NULL &&
+		   mg_curve_answer(z->doorman, z->credentials, mg_keyring_is_primary(z->keyring), &known, address))
 		if (known == NULL)
 			mg_keyring_stranger(z->keyring, address);
 }

@@ -21,7 +21,8 @@
 
 #define READY				"\5READY"
 #define REFUSAL				"\5ERROR\003400"	/* with the status of RFC 27 that ZeroMQ takes for a refusal */
-#define NAME_BYTES			6	/* of both */
+#define PRIMARY_REFUSAL		"\5ERROR\003500"	/* the only other status that ZeroMQ sends */
+#define NAME_BYTES			6	/* of each */
 
 /* ---- frames ---- */
 
@@ -295,7 +296,7 @@ take_initiate(mg_zmtp *z, uint8_t *command, size_t len, mg_zmtp_words *say)
 	mg_key_format(z->box.peer, z->key);
 	if (mg_credentials_find(z->known, z->key) == NULL)
 	{
-		say_command(say, REFUSAL, strlen(REFUSAL));
+		say_command(say, z->is_primary ? PRIMARY_REFUSAL : REFUSAL, strlen(REFUSAL));
 		return MG_ZMTP_REFUSED;
 	}
 	if (!take_properties(z, command + MG_BOX_INITIATE_BYTES, command + len))
@@ -316,7 +317,10 @@ take_ready(mg_zmtp *z, uint8_t *command, size_t len)
 		return take_properties(z, command + NAME_BYTES, command + len) ? MG_ZMTP_DONE : MG_ZMTP_WRONG;
 	}
 	if (len >= NAME_BYTES && memcmp(command, REFUSAL, NAME_BYTES) == 0)
+	{
+		z->is_primary = len == strlen(PRIMARY_REFUSAL) && memcmp(command, PRIMARY_REFUSAL, len) == 0;
 		return MG_ZMTP_REFUSED;
+	}
 	if (!mg_box_open_ready(&z->box, command, len))
 		return MG_ZMTP_WRONG;
 	return take_properties(z, command + MG_BOX_READY_BYTES, command + len) ? MG_ZMTP_DONE : MG_ZMTP_WRONG;

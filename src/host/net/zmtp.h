@@ -43,6 +43,7 @@ typedef struct mg_zmtp
 {
 	mg_zmtp_state state;
 	bool		server;
+	bool		is_primary;		/* what a refusal says of the server; a server's owner sets it */
 	const mg_key_pair *own;		/* NULL: no keys are in use */
 	const mg_credentials *known;	/* the clients that a server with keys lets in */
 	uint8_t		id[MG_ZMTP_ID_BYTES];	/* the client's */
