@@ -39,13 +39,13 @@ mgrepl_prepared_advisory_capture(const List *locks)
 	if (locks == NIL)
 		return;
 	if (list_length(locks) > max_locks_per_xact)
-	{
-		ereport(WARNING,
-				(errmsg("the prepared transaction does not keep its %d advisory locks",
+		ereport(ERROR,
+				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
+				 errmsg("cannot PREPARE a transaction that holds %d advisory locks",
 						list_length(locks)),
+				 errdetail("Every node must keep them, and each has room for %d.",
+						   max_locks_per_xact),
 				 errhint("Increase max_locks_per_transaction on all nodes.")));
-		return;
-	}
 	mg_buf_reset(&body);
 	mg_buf_put_u8(&body, MG_MESSAGE_ADVISORY);
 	foreach(cell, locks)

@@ -18,7 +18,7 @@
 
 /*
  * Adds these locks (mg_lock_op) to the writeset, and takes their substitutes.  An applier must not
- * run out of locks, so above max_locks_per_transaction it warns and adds none.
+ * run out of locks, so above max_locks_per_transaction it raises an error.
  */
 extern void mgrepl_prepared_advisory_capture(const List *locks);
 

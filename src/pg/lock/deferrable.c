@@ -21,6 +21,7 @@
 #include "pg/submit/wait.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/writeset/ready.h"
 
 #define POLL_MAX_MS		100		/* the pause between polls doubles up to this */
 #define RETRY_MS		5		/* before a new snapshot */
@@ -198,16 +199,19 @@ renew_snapshot(void)
 	PG_END_TRY();
 }
 
+/* A client such as pg_dump never commits, so certification could not tell it of an anomaly. */
 static void
-warn_not_safe(const Inquiry *inquiry)
+raise_not_safe(const Inquiry *inquiry, bool has_timed_out)
 {
-	ereport(WARNING,
-			(errmsg("could not obtain a snapshot that is safe on all nodes"),
+	if (!has_timed_out)
+		mgrepl_raise_behind();
+	ereport(ERROR,
+			(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+			 errmsg("could not obtain a snapshot that is safe on all nodes"),
 			 inquiry->n_members > 0 ?
 			 errdetail("Node \"%s\" has not declared it safe.", inquiry->members[0].name) :
 			 errdetail("A serializable transaction on this node could make it unsafe."),
-			 errhint("The results of this transaction are serializable only if COMMIT succeeds. "
-					 "To wait longer, increase mgrepl.deferrable_timeout.")));
+			 errhint("To wait longer, increase mgrepl.deferrable_timeout.")));
 }
 
 bool
@@ -215,28 +219,18 @@ mgrepl_deferrable_wait(MgFindSeen find_seen, uint64 *seen)
 {
 	int64		deadline_us = mgrepl_deadline(mgrepl_deferrable_timeout_ms);
 	Inquiry		inquiry;
+	MgSafety	safety;
 
 	if (!may_ask())
 		return false;
-	for (;;)
+	while ((safety = examine_snapshot(&inquiry, find_seen, deadline_us)) != MG_SAFETY_SAFE)
 	{
-		MgSafety	safety = examine_snapshot(&inquiry, find_seen, deadline_us);
-		bool		tries_again;
-
-		if (safety == MG_SAFETY_SAFE)
-		{
-			*seen = inquiry.low;
-			return true;
-		}
-		tries_again = safety == MG_SAFETY_UNSAFE && pause_for(RETRY_MS, deadline_us);
-
-		/* Also at the end, because a recent snapshot is more likely to pass certification. */
+		if (safety != MG_SAFETY_UNSAFE || !pause_for(RETRY_MS, deadline_us))
+			raise_not_safe(&inquiry, mgrepl_deadline_passed(deadline_us));
 		renew_snapshot();
-		if (!tries_again)
-			break;
 	}
-	warn_not_safe(&inquiry);
-	return false;
+	*seen = inquiry.low;
+	return true;
 }
 
 /* ---- the provider ---- */

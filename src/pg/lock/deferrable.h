@@ -21,8 +21,9 @@ extern bool mgrepl_deferrable_is_requested(void);
  * Waits until the transaction's snapshot is safe, and replaces it as often as necessary.  Nothing
  * may have been read with it.  Returns true and sets "*seen" on success.
  *
- * Returns false at once if the cluster cannot be asked, and with a warning after
- * mgrepl.deferrable_timeout.  The transaction must then be certified.  The wait can be canceled.
+ * Returns false at once if the cluster cannot be asked; the transaction must then be certified.
+ * Raises an error after mgrepl.deferrable_timeout, or if the node ceases to be current.  The wait
+ * can be canceled.
  */
 extern bool mgrepl_deferrable_wait(MgFindSeen find_seen, uint64 *seen);
 

@@ -85,7 +85,7 @@ int			mgrepl_confirm_timeout_ms = 10000;
 char	   *mgrepl_trusted_extensions = NULL;
 int			mgrepl_ddl_wait_timeout_ms = 60000;
 int			mgrepl_ddl_idle_timeout_ms = 10000;
-int			mgrepl_deferrable_timeout_ms = 60000;
+int			mgrepl_deferrable_timeout_ms = 0;
 int			mgrepl_lock_idle_timeout_ms = 300000;
 int			mgrepl_lock_memory_bytes = 256 * 1024 * 1024;
 int			mgrepl_stall_timeout_ms = 10000;
@@ -701,8 +701,8 @@ define_cluster(void)
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomIntVariable("mgrepl.deferrable_timeout",
 							"Maximum time that a DEFERRABLE transaction waits for a snapshot that is safe on all nodes; 0 means no limit.",
-							"On timeout, the transaction continues with a warning, and its COMMIT can fail.",
-							&mgrepl_deferrable_timeout_ms, 60000, 0, INT_MAX,
+							"On timeout, the statement fails.",
+							&mgrepl_deferrable_timeout_ms, 0, 0, INT_MAX,
 							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomBoolVariable("mgrepl.cluster_locks",
 							 "Acquires explicit locks cluster-wide.",

@@ -9,8 +9,6 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-MgLogs::expect(qr/privileges that role "older" has granted/);
-
 my $c = MgCluster->new(nodes => 3, calm => 1);
 
 $c->node(2)->stop;
@@ -122,16 +120,23 @@ $c->wait_synced(2);
 grantors_are('reader', 'older|1', 'a node that was down has the same grantor');
 
 like($c->try(2, 'SET ROLE lead; REVOKE SELECT ON t FROM reader')->{err},
-	qr/privileges that role "older" has granted on table t were not revoked/,
-	'a REVOKE that acts as another role than the GRANT warns');
+	qr/ERROR: .* privileges that role "older" has granted on table t$/m,
+	'a REVOKE that acts as another role than the GRANT fails');
 is($c->try(2, 'SET ROLE lead; REVOKE GRANT OPTION FOR SELECT ON t FROM reader')->{err}, '',
-	'it does not warn of a privilege that it does not name');
+	'it ignores a privilege that it does not name');
 $c->sql(1, 'GRANT UPDATE ON columns TO older, newer WITH GRANT OPTION');
 as_lead(1, 'GRANT UPDATE (a) ON columns TO reader');
 $c->settle;
 like($c->try(2, 'SET ROLE lead; REVOKE UPDATE ON columns FROM reader')->{err},
-	qr/privileges that role "older" has granted on column a of table columns were not revoked/,
-	'a REVOKE on a table warns of its columns');
+	qr/ERROR: .* privileges that role "older" has granted on column a of table columns/,
+	'a REVOKE on a table checks its columns');
+$c->sql(1, 'GRANT SET ON PARAMETER log_statement TO older, newer WITH GRANT OPTION;
+	CREATE ROLE guest ROLE lead');
+as_lead(1, 'GRANT SET ON PARAMETER log_statement TO guest');
+$c->settle;
+$c->refuses(2, "SET ROLE lead; $_", '0L000', qr/"older" has granted on parameter/, $_)
+  for 'REVOKE SET ON PARAMETER log_statement FROM guest', 'DROP OWNED BY guest';
+as_lead(1, 'DROP OWNED BY guest');
 $c->sql(2, 'SET ROLE older; REVOKE UPDATE (a) ON columns FROM reader');
 $c->sql(1, 'REVOKE SELECT ON t FROM older CASCADE');
 grantors_are('reader', '', 'CASCADE revokes the privilege on all nodes');

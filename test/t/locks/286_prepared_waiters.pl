@@ -8,9 +8,7 @@ use MgCluster;
 use MgLocks qw(must outcome);
 use Test::More;
 
-MgLogs::expect(
-	qr/does not keep its \d+ advisory locks/,
-	qr/prepared transaction .*is blocking replication/);
+MgLogs::expect(qr/prepared transaction .*is blocking replication/);
 
 my $c = MgCluster->new(
 	nodes => 2,
@@ -232,8 +230,7 @@ like(
 	$holder->run(q{BEGIN; SELECT count(pg_advisory_xact_lock(g))
 		FROM generate_series(0, current_setting('max_locks_per_transaction')::int) g;
 		PREPARE TRANSACTION 'p'})->{err},
-	qr/does not keep its \d+ advisory locks/, 'too many advisory locks are reported');
-must($holder, q{ROLLBACK PREPARED 'p'});
+	qr/ERROR: .* holds \d+ advisory locks/, 'too many advisory locks cannot be prepared');
 
 # ---- a deadlock through the coordinator: only the default mgrepl.ddl_idle_timeout ends it ----
 must($holder, q{BEGIN; CREATE TABLE prepared (); PREPARE TRANSACTION 'ddl'});

@@ -13,7 +13,6 @@ use MgDeferrable;
 use Test::More;
 
 MgLogs::expect_cancels();
-MgLogs::expect(qr/could not obtain a snapshot that is safe on all nodes/);
 
 my $c = MgCluster->new(nodes => 3, fixed_leader => 1, calm => 1,
 	conf => "mgrepl.mode = transparent\n", setup => <<'SQL');
@@ -138,10 +137,10 @@ is($report->finish->{sqlstate}, '57014', 'the wait can be canceled');
 $report->run('ROLLBACK');
 
 my $late = $report->run("$begin_report; SET LOCAL mgrepl.deferrable_timeout = 200; $balances");
-is($late->{out}, '0 20', 'after the timeout, a report goes on');
-like($late->{err}, qr/WARNING: .* safe on all nodes\nDETAIL:  Node "\w+"/, 'with a warning');
+is($late->{out}, '', 'after the timeout, a report gets no rows');
+like($late->{err}, qr/ERROR:  55P03: .* safe on all nodes\nDETAIL:  Node "\w+"/, 'but an error');
 ok($writer->run("$withdraw; COMMIT")->{ok}, 'the writer commits');
-is($report->run('COMMIT')->{sqlstate}, '40001', 'and the report fails certification');
+$report->run('ROLLBACK');
 
 # ---- pg_dump, which never commits ----
 {

@@ -20,7 +20,6 @@ my $balances = q{SELECT string_agg(v::text, ' ' ORDER BY id) FROM account};
 my $report = $c->session(2);
 my $pid = $report->pid;
 
-$report->run('SET mgrepl.deferrable_timeout = 0');
 
 # Returns a session of node 3 that has missed a deposit, and for which the report is waiting.
 sub start_writer_and_report

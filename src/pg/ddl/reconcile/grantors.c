@@ -7,9 +7,15 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
 #include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/dependency.h"
 #include "catalog/pg_auth_members.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_parameter_acl.h"
+#include "catalog/pg_shdepend.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
 #include "utils/acl.h"
@@ -192,12 +198,29 @@ names_grantee(const GrantStmt *stmt, Oid grantee)
 	return false;
 }
 
+static Acl *
+privileges_of(const ObjectAddress *object)
+{
+	HeapTuple	row;
+	bool		isnull;
+
+	if (object->classId != ParameterAclRelationId)
+	{
+		row = mgrepl_object_row(object);
+		return row != NULL ? mgrepl_object_acl(object, row) : NULL;
+	}
+
+	/* A parameter has a row only while it has privileges. */
+	row = SearchSysCacheCopy1(PARAMETERACLOID, ObjectIdGetDatum(object->objectId));
+	return row == NULL ? NULL :
+		DatumGetAclP(SysCacheGetAttr(PARAMETERACLOID, row, Anum_pg_parameter_acl_paracl, &isnull));
+}
+
 /* Returns an entry that the statement would have revoked as one of these grantors, or NULL. */
 static const AclItem *
 find_remaining(const GrantStmt *stmt, const ObjectAddress *object, const List *grantors)
 {
-	HeapTuple	row = mgrepl_object_row(object);
-	Acl		   *acl = row != NULL ? mgrepl_object_acl(object, row) : NULL;
+	Acl		   *acl = privileges_of(object);
 
 	for (int i = 0; acl != NULL && ARR_NDIM(acl) > 0 && i < ACL_NUM(acl); i++)
 	{
@@ -227,34 +250,121 @@ find_remaining_within(const GrantStmt *stmt, ObjectAddress *object, const List *
 	return item;
 }
 
+static void
+raise_not_revoked(Oid grantor, const ObjectAddress *object)
+{
+	const char *name = GetUserNameFromId(grantor, false);
+
+	ereport(ERROR,
+			(errcode(ERRCODE_INVALID_GRANTOR),
+			 errmsg("cannot revoke privileges that role \"%s\" has granted on %s",
+					name, getObjectDescription(object, false)),
+			 errdetail("On this node, the statement acts as another of the current user's roles."),
+			 errhint("Run SET ROLE %s, and repeat the statement.", quote_identifier(name))));
+}
+
+static void
+check_object(const GrantStmt *stmt, ObjectAddress object, const List *grantors)
+{
+	const AclItem *item = find_remaining_within(stmt, &object, grantors);
+
+	if (item != NULL)
+		raise_not_revoked(item->ai_grantor, &object);
+}
+
+/* The record of changes omits parameters. */
+static void
+check_privileges(const GrantStmt *stmt, const List *grantors)
+{
+	ListCell   *lc;
+
+	foreach(lc, mgrepl_changes())
+		if (((const MgChange *) lfirst(lc))->aspects == MG_ASPECT_PRIVILEGES)
+			check_object(stmt, ((const MgChange *) lfirst(lc))->object, grantors);
+	foreach(lc, stmt->objtype == OBJECT_PARAMETER_ACL ? stmt->objects : NIL)
+	{
+		Oid			parameter = ParameterAclLookup(strVal(lfirst(lc)), true);
+
+		if (OidIsValid(parameter))
+			check_object(stmt, (ObjectAddress) {ParameterAclRelationId, parameter, 0}, grantors);
+	}
+}
+
+/* DROP OWNED revokes all privileges of these roles, in this database and on shared objects. */
+static void
+check_dropped_privileges(List *roles, const List *grantors)
+{
+	GrantStmt	revoke_all = {.type = T_GrantStmt,.grantees = roles};
+	Relation	catalog = table_open(SharedDependRelationId, AccessShareLock);
+	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	HeapTuple	tuple;
+
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_shdepend form = (Form_pg_shdepend) GETSTRUCT(tuple);
+
+		if (form->deptype == SHARED_DEPENDENCY_ACL && names_grantee(&revoke_all, form->refobjid) &&
+			(form->dbid == MyDatabaseId || !OidIsValid(form->dbid)))
+			check_object(&revoke_all, (ObjectAddress) {form->classid, form->objid, form->objsubid},
+						 grantors);
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+}
+
+/* A membership that the statement has found is gone, or has lost an option in this transaction. */
+static void
+check_memberships(Oid role, const List *members, const List *grantors)
+{
+	CatCList   *rows = SearchSysCacheList1(AUTHMEMROLEMEM, ObjectIdGetDatum(role));
+	ListCell   *lc;
+
+	for (int i = 0; i < rows->n_members; i++)
+	{
+		HeapTuple	row = &rows->members[i]->tuple;
+		Form_pg_auth_members form = (Form_pg_auth_members) GETSTRUCT(row);
+
+		if (!list_member_oid(grantors, form->grantor) ||
+			TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(row->t_data)))
+			continue;
+		foreach(lc, members)
+			if (get_rolespec_oid(lfirst_node(RoleSpec, lc), false) == form->member)
+				raise_not_revoked(form->grantor, &(ObjectAddress) {AuthIdRelationId, role, 0});
+	}
+	ReleaseSysCacheList(rows);
+}
+
+static bool
+revokes(const Node *stmt)
+{
+	return IsA(stmt, DropOwnedStmt) ||
+		(IsA(stmt, GrantStmt) && !((const GrantStmt *) stmt)->is_grant) ||
+		(IsA(stmt, GrantRoleStmt) && !((const GrantRoleStmt *) stmt)->is_grant &&
+		 ((const GrantRoleStmt *) stmt)->grantor == NULL) ||
+		(IsA(stmt, AlterRoleStmt) && ((const AlterRoleStmt *) stmt)->action < 0);
+}
+
 void
 mgrepl_grantors_check_revoked(Node *stmt)
 {
-	List	   *grantors;
+	List	   *grantors = revokes(stmt) ? possible_grantors(GetUserId()) : NIL;
 	ListCell   *lc;
 
-	if (!IsA(stmt, GrantStmt) || ((GrantStmt *) stmt)->is_grant ||
-		(grantors = possible_grantors(GetUserId())) == NIL)
+	if (grantors == NIL)
 		return;
-	foreach(lc, mgrepl_changes())
-	{
-		const MgChange *change = lfirst(lc);
-		ObjectAddress object = change->object;
-		const AclItem *item = change->aspects != MG_ASPECT_PRIVILEGES ? NULL :
-			find_remaining_within((GrantStmt *) stmt, &object, grantors);
-		const char *grantor;
-
-		if (item == NULL)
-			continue;
-		grantor = GetUserNameFromId(item->ai_grantor, false);
-		ereport(WARNING,
-				(errcode(ERRCODE_WARNING_PRIVILEGE_NOT_REVOKED),
-				 errmsg("privileges that role \"%s\" has granted on %s were not revoked",
-						grantor, getObjectDescription(&object, false)),
-				 errdetail("The statement acted as another of the current user's roles."),
-				 errhint("Run SET ROLE %s, and repeat the statement.", quote_identifier(grantor))));
-		return;
-	}
+	CommandCounterIncrement();
+	if (IsA(stmt, GrantStmt))
+		check_privileges((GrantStmt *) stmt, grantors);
+	else if (IsA(stmt, DropOwnedStmt))
+		check_dropped_privileges(((DropOwnedStmt *) stmt)->roles, grantors);
+	else if (IsA(stmt, GrantRoleStmt))
+		foreach(lc, ((GrantRoleStmt *) stmt)->granted_roles)
+			check_memberships(get_role_oid(lfirst_node(AccessPriv, lc)->priv_name, false),
+							  ((GrantRoleStmt *) stmt)->grantee_roles, grantors);
+	else						/* ALTER GROUP ... DROP USER, whose only option lists the members */
+		check_memberships(get_rolespec_oid(((AlterRoleStmt *) stmt)->role, false),
+						  (List *) linitial_node(DefElem, ((AlterRoleStmt *) stmt)->options)->arg,
+						  grantors);
 }
 
 /* ---- the applier ---- */

@@ -19,8 +19,8 @@
 extern void mgrepl_grantors_capture(Node *stmt);
 
 /*
- * Origin, after mgrepl_changes_note_statement(): raises a WARNING if a REVOKE has left a privilege
- * that the user could have granted on a node with another order.
+ * Origin, after mgrepl_changes_note_statement(): raises an error if a REVOKE or DROP OWNED has left
+ * a privilege or membership that the user could have granted on a node with another order.
  */
 extern void mgrepl_grantors_check_revoked(Node *stmt);
 
