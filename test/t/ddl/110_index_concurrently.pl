@@ -425,8 +425,8 @@ $c->sql(1, q{CREATE FUNCTION inner_part(text) RETURNS text IMMUTABLE LANGUAGE sq
 	CREATE OR REPLACE FUNCTION inner_part(text) RETURNS text IMMUTABLE LANGUAGE sql RETURN trim($1); REINDEX INDEX mail_nested});
 is_everywhere(q{SET enable_seqscan = off; SELECT count(*) FROM mail WHERE outer_part(body) = 'running'}, 1, 'and a function that this one calls, which the session has cached');
 $c->sql(1, 'ALTER TEXT SEARCH CONFIGURATION words ALTER MAPPING FOR asciiword WITH english_stem');
-like($c->try(1, 'REINDEX TABLE CONCURRENTLY mail')->{err}, qr/^(?!.*mail_address).*WARNING.*"mail_body" is rebuilt on this node only/s,
-	'CONCURRENTLY warns of the index whose definition is newer');
+like($c->try(1, 'REINDEX TABLE CONCURRENTLY mail')->{err}, qr/ERROR.*"mail_body" on this node only/,
+	'CONCURRENTLY refuses the index whose definition is newer');
 $c->refuses(1, q{CREATE FUNCTION reindexes() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN REINDEX INDEX mail_address; RETURN NULL; END';
 	CREATE TRIGGER z AFTER DELETE ON mail FOR EACH ROW EXECUTE FUNCTION reindexes(); BEGIN; INSERT INTO mail VALUES (3, 'c'); DELETE FROM mail},
 	'0A000', qr/in the middle of a statement/, 'it does not travel ahead of the rows of the statement that says it');

@@ -75,6 +75,7 @@
 #include "pg/ddl/concurrent/errand.h"
 #include "pg/ddl/concurrent/index.h"
 #include "pg/ddl/concurrent/step_driver.h"
+#include "pg/ddl/events.h"
 #include "pg/ddl/plan/redefined.h"
 #include "pg/ddl/reconcile/digest.h"
 #include "pg/ddl/reconcile/inlined.h"
@@ -678,9 +679,12 @@ concerns(ReindexStmt *stmt, Form_pg_index form, List *named)
 	return stmt->kind == REINDEX_OBJECT_DATABASE;
 }
 
-/* *left: tables with what a REINDEX CONCURRENTLY of this node has left behind. */
+/*
+ * *left: tables with what a REINDEX CONCURRENTLY of this node has left behind.
+ * *rebuilds: the statements for indexes whose definitions have changed.
+ */
 static List *
-half_built(ReindexStmt *stmt, Oid relid, List **left)
+half_built(ReindexStmt *stmt, Oid relid, List **left, List **rebuilds)
 {
 	List	   *named = OidIsValid(relid) ? find_all_inheritors(relid, NoLock, NULL) : NIL;
 	Relation	catalog = table_open(IndexRelationId, AccessShareLock);
@@ -720,20 +724,37 @@ half_built(ReindexStmt *stmt, Oid relid, List **left)
 			MemoryContextSwitchTo(old);
 		}
 		else if (is_local && get_rel_relkind(form->indexrelid) == RELKIND_INDEX)
-			mgrepl_ddl_warn_if_redefined(form->indexrelid);
+		{
+			char	   *sql = mgrepl_ddl_reindex_everywhere(stmt, form->indexrelid);
+			MemoryContext old = MemoryContextSwitchTo(PortalContext);
+
+			if (sql != NULL)
+				*rebuilds = lappend(*rebuilds, pstrdup(sql));
+			MemoryContextSwitchTo(old);
+		}
 	}
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
 	return found;
 }
 
+/* The statement itself goes on as it would have begun: in memory that outlives its transactions. */
+static void
+continue_in_next_transaction(void)
+{
+	mgrepl_ddl_next_transaction();
+	MemoryContextSwitchTo(PortalContext);
+	EnsurePortalSnapshotExists();
+}
+
 bool
 mgrepl_index_rebuild(ReindexStmt *stmt, bool in_block)
 {
 	List	   *left = NIL;
+	List	   *rebuilds = NIL;
 	Oid			relid = stmt->relation != NULL ? RangeVarGetRelid(stmt->relation, NoLock, true) : InvalidOid;
 	bool		one_index = stmt->kind == REINDEX_OBJECT_INDEX && get_rel_relkind(relid) == RELKIND_INDEX;
-	List	   *names = half_built(stmt, relid, &left);
+	List	   *names = half_built(stmt, relid, &left, &rebuilds);
 	ListCell   *lc;
 
 	/* It would be a valid index that only this node has, and a unique one would refuse rows of others. */
@@ -744,6 +765,12 @@ mgrepl_index_rebuild(ReindexStmt *stmt, bool in_block)
 				 errhint("Drop this index. The index that was being rebuilt still exists.")));
 	foreach(lc, left)
 		mgrepl_ddl_drop_left_over(lfirst_oid(lc), NoLock);
+	foreach(lc, rebuilds)
+	{
+		mgrepl_ddl_run_added(lfirst(lc), InvalidOid);
+		if (!in_block)
+			continue_in_next_transaction();
+	}
 	if (names == NIL)
 		return false;
 	if (in_block)
@@ -755,10 +782,6 @@ mgrepl_index_rebuild(ReindexStmt *stmt, bool in_block)
 		build_everywhere(*(IndexName *) lfirst(lc));
 	if (one_index)
 		return true;
-
-	/* The statement itself goes on as it would have begun: in memory that outlives its transactions. */
-	mgrepl_ddl_next_transaction();
-	MemoryContextSwitchTo(PortalContext);
-	EnsurePortalSnapshotExists();
+	continue_in_next_transaction();
 	return false;
 }

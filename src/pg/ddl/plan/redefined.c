@@ -6,8 +6,9 @@
  * Such a REINDEX is no maintenance of one node, and it travels.  PostgreSQL does not record which
  * functions a function calls, so it travels whether or not a change is known.
  *
- * The forms that take several transactions stay on their node, and so does the work of a node that
- * an operator has spared, or that is hindered.  These warn if a definition is newer than the index.
+ * The forms that take several transactions stay on their node.  If a definition is newer than an
+ * index, they first rebuild that index on all nodes, or are refused if they must not block writers.
+ * A node that an operator has desynced, or that is hindered, only warns.
  */
 #include "postgres.h"
 
@@ -30,6 +31,7 @@
 #include "catalog/pg_ts_config_map.h"
 #include "catalog/pg_ts_dict.h"
 #include "commands/defrem.h"
+#include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
@@ -82,6 +84,21 @@ rows_of_configuration(Oid configuration)
 		if (configuration >= FirstNormalObjectId || TransactionIdIsNormal(HeapTupleHeaderGetXmin(((HeapTuple) lfirst(lc))->t_data)))
 			return rows;
 	return NIL;
+}
+
+/* Does the body of a function contain this name as a word? */
+static bool
+mentions(const char *body, const char *name)
+{
+	for (const char *at = body; (at = strcasestr(at, name)) != NULL; at++)
+	{
+		unsigned char before = at == body ? ' ' : at[-1];
+		unsigned char after = at[strlen(name)];
+
+		if (!isalnum(before) && before != '_' && !isalnum(after) && after != '_')
+			return true;
+	}
+	return false;
 }
 
 /* The rows that say what a user's object does.  NIL: it is code in C, or does nothing to an index's entries. */
@@ -211,22 +228,142 @@ mgrepl_ddl_reindex_travels(ReindexStmt *stmt)
 	return sql.len > 0 ? sql.data : NULL;
 }
 
-void
-mgrepl_ddl_warn_if_redefined(Oid index)
+/* ---- definitions that are newer than an index ---- */
+
+/* Freezing keeps a row's XID.  The result is wrong only for a row that is 2^32 transactions old. */
+static uint32
+age_of(HeapTuple row)
 {
-	List	   *definitions = index >= FirstNormalObjectId ? definitions_of_index(index) : NIL;
-	List	   *own = definitions != NIL && get_rel_persistence(index) != RELPERSISTENCE_TEMP ? row_of(RelationRelationId, index) : NIL;
+	TransactionId xmin = HeapTupleHeaderGetRawXmin(row->t_data);
+
+	return TransactionIdIsNormal(xmin) ? ReadNextTransactionId() - xmin : PG_UINT32_MAX;
+}
+
+/* Returns the rows of pg_depend for what a function uses. */
+static List *
+dependencies_of(Oid function)
+{
+	Relation	depend = table_open(DependRelationId, AccessShareLock);
+	List	   *rows = NIL;
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&keys[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(ProcedureRelationId));
+	ScanKeyInit(&keys[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(function));
+	scan = systable_beginscan(depend, DependDependerIndexId, true, NULL, 2, keys);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+		if (((Form_pg_depend) GETSTRUCT(tuple))->deptype == DEPENDENCY_NORMAL)
+			rows = lappend(rows, heap_copytuple(tuple));
+	systable_endscan(scan);
+	table_close(depend, AccessShareLock);
+	return rows;
+}
+
+/* Returns the definitions of the users' objects of this class whose names occur in "body". */
+static List *
+mentioned_in(const char *body, Oid class)
+{
+	Relation	catalog = table_open(class, AccessShareLock);
+	TupleDesc	desc = RelationGetDescr(catalog);
+	List	   *rows = NIL;
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&key, get_object_attnum_oid(class), BTGreaterEqualStrategyNumber, F_OIDGE,
+				ObjectIdGetDatum(FirstNormalObjectId));
+	scan = systable_beginscan(catalog, get_object_oid_index(class), true, NULL, 1, &key);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		bool		isnull;
+		Datum		name = heap_getattr(tuple, get_object_attnum_name(class), desc, &isnull);
+		Datum		oid = heap_getattr(tuple, get_object_attnum_oid(class), desc, &isnull);
+
+		if (mentions(body, NameStr(*DatumGetName(name))))
+			rows = list_concat(rows, definition_of(class, DatumGetObjectId(oid)));
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return rows;
+}
+
+/*
+ * Returns the rows that show when a function and what it uses were defined.  GRANT changes its own
+ * row too, but only CREATE OR REPLACE renews its dependencies.  Those omit the names in a body.
+ */
+static List *
+history_of_function(HeapTuple function)
+{
+	List	   *dependencies = dependencies_of(((Form_pg_proc) GETSTRUCT(function))->oid);
+	List	   *rows = list_copy(dependencies);
+	bool		isnull;
+	char	   *body = TextDatumGetCString(SysCacheGetAttr(PROCOID, function, Anum_pg_proc_prosrc,
+														   &isnull));
 	ListCell   *lc;
 
-	/* A frozen row counts as the oldest. */
-	foreach(lc, own != NIL ? definitions : NIL)
-		if (TransactionIdFollows(HeapTupleHeaderGetXmin(((HeapTuple) lfirst(lc))->t_data),
-								 HeapTupleHeaderGetXmin(((HeapTuple) linitial(own))->t_data)))
+	foreach(lc, dependencies)
+	{
+		Form_pg_depend form = (Form_pg_depend) GETSTRUCT((HeapTuple) lfirst(lc));
+
+		rows = list_concat(rows, definition_of(form->refclassid, form->refobjid));
+	}
+	rows = list_concat(rows, mentioned_in(body, ProcedureRelationId));
+	rows = list_concat(rows, mentioned_in(body, TSConfigRelationId));
+	return list_concat(rows, mentioned_in(body, TSDictionaryRelationId));
+}
+
+static bool
+is_redefined(Oid index)
+{
+	List	   *rows = index >= FirstNormalObjectId ? definitions_of_index(index) : NIL;
+	List	   *own = rows != NIL ? row_of(RelationRelationId, index) : NIL;
+	List	   *functions = NIL;	/* OIDs of those whose history is in "rows" */
+
+	for (int i = 0; own != NIL && i < list_length(rows); i++)
+	{
+		HeapTuple	row = list_nth(rows, i);
+
+		CHECK_FOR_INTERRUPTS();
+		if (row->t_tableOid != ProcedureRelationId)
 		{
-			ereport(WARNING,
-					(errmsg("index \"%s\" is rebuilt on this node only", get_rel_name(index)),
-					 errdetail("A definition that the index depends on has changed since the index was built."),
-					 errhint("Run the same command on every other node. REINDEX INDEX without CONCURRENTLY rebuilds the index on all nodes, unless its table is unlogged.")));
-			return;
+			if (age_of(row) < age_of(linitial(own)))
+				return true;
 		}
+		else if (!list_member_oid(functions, ((Form_pg_proc) GETSTRUCT(row))->oid))
+		{
+			functions = lappend_oid(functions, ((Form_pg_proc) GETSTRUCT(row))->oid);
+			rows = list_concat(rows, history_of_function(row));
+		}
+	}
+	return false;
+}
+
+char *
+mgrepl_ddl_reindex_everywhere(ReindexStmt *stmt, Oid index)
+{
+	char	   *name = get_rel_persistence(index) == RELPERSISTENCE_PERMANENT && is_redefined(index) ?
+		name_if_valid(index) : NULL;
+
+	if (name == NULL)
+		return NULL;
+	if (is_left_to_itself())
+	{
+		ereport(WARNING,
+				(errmsg("index \"%s\" is rebuilt on this node only", get_rel_name(index)),
+				 errdetail("A definition that the index depends on has changed since the index was built."),
+				 errhint("Run REINDEX INDEX again when this node is synced, to rebuild the index on all nodes.")));
+		return NULL;
+	}
+	if (mgrepl_ddl_reindexes_concurrently((Node *) stmt) || XactReadOnly)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot rebuild index \"%s\" on this node only", get_rel_name(index)),
+				 errdetail("A definition that the index depends on has changed since the index was built, "
+						   "so other nodes would keep outdated entries."),
+				 errhint("Run REINDEX INDEX in a read-write transaction, or replace the index with "
+						 "CREATE INDEX CONCURRENTLY. Both take effect on all nodes.")));
+	return psprintf("REINDEX INDEX %s", name);
 }

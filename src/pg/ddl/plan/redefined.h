@@ -11,7 +11,10 @@
 /* What other nodes run for this REINDEX; NULL: it is this node's own. */
 extern char *mgrepl_ddl_reindex_travels(ReindexStmt *stmt);
 
-/* Before a REINDEX of this node alone. */
-extern void mgrepl_ddl_warn_if_redefined(Oid index);
+/*
+ * Call for each index of a REINDEX that is this node's own.  If the index is older than one of its
+ * definitions, returns the statement that must first rebuild it on all nodes, or raises an error.
+ */
+extern char *mgrepl_ddl_reindex_everywhere(ReindexStmt *stmt, Oid index);
 
 #endif							/* MGREPL_DDL_PLAN_REDEFINED_H */
