@@ -276,6 +276,15 @@ close_partitions(void)
 			mgrepl_apply_worker_close_relation(llast_oid(partitions));
 }
 
+/* The next transaction can change a row that another node has just written, and must find it. */
+static void
+catch_up(void)
+{
+	if (mgrepl_is_transparent() &&
+		mgrepl_read_index_wait(true, MG_READ_UNTIL_STALLED) != MG_READ_CURRENT)
+		stop("this node cannot catch up with the cluster");
+}
+
 static int
 receive(WalReceiverConn *conn, char **buffer, pgsocket *wait_fd)
 {
@@ -288,6 +297,8 @@ receive(WalReceiverConn *conn, char **buffer, pgsocket *wait_fd)
 	{
 		int			len = (libpq->walrcv_receive) (conn, buffer, wait_fd);
 
+		if (len > 0 && (*buffer)[0] == 'w' && !in_remote_transaction && !IsTransactionState())
+			catch_up();
 		if (is_copy || !mgrepl_incoming_consume(*buffer, len))
 			return len;
 		CHECK_FOR_INTERRUPTS();

@@ -7,6 +7,9 @@
  *
  * A fast-path function call has no statement, so it waits in the object access hook.
  *
+ * Background workers of other extensions and walsenders wait in the planner and executor hooks.  The
+ * snapshot of a walsender's transaction can belong to a slot, so it waits at BEGIN instead.
+ *
  * Current rows do not depend on that patch.  If it has missed a client's statement, the executor
  * hook waits.  The statement may then have failed to find a new table, which is a visible error.
  */
@@ -16,6 +19,7 @@
 #include "access/xlog.h"
 #include "catalog/pg_proc.h"
 #include "miscadmin.h"
+#include "replication/walsender.h"
 #include "storage/predicate.h"
 #include "storage/proc.h"
 #include "tcop/pquery.h"
@@ -42,6 +46,7 @@
 #include "pg/submit/sync_wait.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/writeset/reader_kind.h"
 #include "pg/writeset/ready.h"
 
 /* Logins and monitoring statements wait this long, so that a node that lags can be inspected. */
@@ -245,7 +250,7 @@ wait_for_cluster(bool is_late)
 	mgrepl_note_sync_wait_skipped(false);
 	if (reads)
 		mgrepl_statement_shift(MG_ON_READ);
-	if (!is_wanted() || mgrepl_dirty_reads || MyBackendType != B_BACKEND ||
+	if (!is_wanted() || mgrepl_dirty_reads || !mgrepl_reads_for_user() ||
 		!mgrepl_in_database() || !mgrepl_clustered() || (is_late && !can_wait_late()))
 		return false;
 	if (reads)
@@ -303,7 +308,7 @@ mgrepl_sync_wait_for_sequence(void)
 	static TimestampTz waited_at = 0;
 
 	if (!IsolationUsesXactSnapshot() || waited_at == GetCurrentStatementStartTimestamp() ||
-		in_command || mgrepl_dirty_reads || MyBackendType != B_BACKEND)
+		in_command || mgrepl_dirty_reads || !mgrepl_reads_for_user())
 		return;
 	if (mgrepl_sync_wait_is_possible() && catch_up())
 		waited_at = GetCurrentStatementStartTimestamp();
@@ -540,11 +545,23 @@ mgrepl_sync_wait_snapshot_imported(void)
 	mgrepl_statement_shift(MG_ON_READ);
 }
 
+/* A node that cannot become current refuses the slot or the tables later, with the reason. */
+static void
+begin_in_walsender(const TransactionStmt *stmt)
+{
+	if ((stmt->kind == TRANS_STMT_BEGIN || stmt->kind == TRANS_STMT_START) && is_wanted() &&
+		!mgrepl_dirty_reads && mgrepl_in_database() && mgrepl_clustered() &&
+		mgrepl_sync_wait_is_possible())
+		(void) catch_up();
+}
+
 bool
 mgrepl_sync_wait_enter_utility(const Node *parsetree, ProcessUtilityContext context)
 {
 	bool		outer = in_command;
 
+	if (am_db_walsender && IsA(parsetree, TransactionStmt))
+		begin_in_walsender((const TransactionStmt *) parsetree);
 	if (mgrepl_is_transparent() && context == PROCESS_UTILITY_TOPLEVEL && !in_command &&
 		!mgrepl_sync_wait_concerns_only_session(parsetree))
 		begin_statement(true);

@@ -19,6 +19,7 @@
 #include "pg/util/guc.h"
 #include "pg/util/xact_state.h"
 #include "pg/writeset/open_writeset.h"
+#include "pg/writeset/reader_kind.h"
 #include "pg/writeset/ready.h"
 
 /* Of the replicated database, in the tag of a lock: nothing else locks a part of a database. */
@@ -145,7 +146,7 @@ mgrepl_note_sync_wait_skipped(bool skipped)
 bool
 mgrepl_lacks_sync_wait(void)
 {
-	return (mgrepl_sync_wait || mgrepl_is_transparent()) && mgrepl_xact()->sync_wait_skipped && MyBackendType == B_BACKEND;
+	return (mgrepl_sync_wait || mgrepl_is_transparent()) && mgrepl_xact()->sync_wait_skipped && mgrepl_reads_for_user();
 }
 
 void
