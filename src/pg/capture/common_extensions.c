@@ -3,12 +3,15 @@
  *
  * Event body (MESSAGE): u8 MG_MESSAGE_EXTENSIONS, u8 1 if the others are to report too, u32 member,
  * u32 its restart generation, and a u32 hash of the version for each of names[], or 0 if missing.
+ * Release 1.7 omits the last one.
  */
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/pg_collation.h"
 #include "executor/spi.h"
 #include "storage/shmem.h"
+#include "utils/pg_locale.h"
 #include "utils/snapmgr.h"
 
 #include "core/wire.h"
@@ -25,7 +28,9 @@
 #define DUE_QUESTION	0x02
 
 /* The order is part of the message format: add names at the end. */
-static const char *const names[] = {"citext", "hstore", "ltree", "pg_trgm", "postgis", "vector"};
+static const char *const names[] = {
+	"citext", "hstore", "ltree", "pg_trgm", "postgis", "vector", MG_ICU_LIBRARY
+};
 
 typedef struct Report
 {
@@ -146,7 +151,7 @@ mgrepl_common_extensions_apply(mg_reader *r, uint64 seqno)
 	report.member = mg_read_u32(r);
 	report.life = mg_read_u32(r);
 	for (size_t i = 0; i < lengthof(names); i++)
-		report.versions[i] = mg_read_u32(r);
+		report.versions[i] = mg_reader_left(r) > 0 ? mg_read_u32(r) : 0;
 	if (r->bad)
 		return;
 	store(&report, seqno);
@@ -179,6 +184,16 @@ read_versions(Report *report)
 }
 
 static void
+read_icu_version(Report *report)
+{
+#ifdef USE_ICU
+	const char *version = get_collation_actual_version(COLLPROVIDER_ICU, "und");
+
+	report->versions[number_of(MG_ICU_LIBRARY)] = mg_crc32c(0, version, strlen(version));
+#endif
+}
+
+static void
 store_own(uint64 seqno)
 {
 	store(&shared->sent, seqno);
@@ -192,6 +207,7 @@ send_report(uint32 due)
 	Report		own = {0};
 
 	read_versions(&own);
+	read_icu_version(&own);
 	if (due == 0 && memcmp(own.versions, shared->sent.versions, sizeof(own.versions)) == 0)
 		return;
 	LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);

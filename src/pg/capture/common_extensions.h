@@ -12,6 +12,9 @@
 
 #include "core/buf.h"
 
+/* The members report the version of ICU in the same way.  No extension can have this name. */
+#define MG_ICU_LIBRARY	"/icu"
+
 extern Size mgrepl_common_extensions_shmem_size(void);
 extern void mgrepl_common_extensions_shmem_init(void);
 

@@ -27,6 +27,7 @@
 #include "access/htup_details.h"
 #include "access/relation.h"
 #include "access/tableam.h"
+#include "catalog/partition.h"
 #include "commands/trigger.h"
 #include "common/hashfn.h"
 #include "datatype/timestamp.h"
@@ -46,10 +47,12 @@
 #include "core/buf.h"
 #include "core/writeset.h"
 #include "pg/capture/emit.h"
+#include "pg/capture/icu_keys.h"
 #include "pg/node/error.h"
 #include "pg/submit/reserved.h"
 #include "pg/writeset/across.h"
 #include "pg/writeset/capture_event.h"
+#include "pg/writeset/consumers.h"
 #include "pg/writeset/footprint.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/message_kinds.h"
@@ -193,6 +196,7 @@ typedef struct MgPlace
 	uint32		segment;
 	uint32		ordinal;
 	uint64		offset;
+	uint32		table;			/* of a row, as in MgRecord; 0 for another event */
 } MgPlace;
 
 /* Set when the writeset is closed; the memory is in mgrepl_writeset_cxt. */
@@ -338,11 +342,58 @@ sort_events(MgWindow *window)
 		if (record.flags & MG_LOCAL_BARRIER)
 			arrived++;
 		if (!is_row(record.type))
-			plan.places[plan.n_places++] = (MgPlace) {arrived, record.ordinal, record.offset};
+			plan.places[plan.n_places++] = (MgPlace) {arrived, record.ordinal, record.offset, 0};
 		else if (goes_out(&record, arrived))
-			plan.places[plan.n_places++] = (MgPlace) {segment_of(&record, arrived), record.ordinal, record.offset};
+			plan.places[plan.n_places++] = (MgPlace) {segment_of(&record, arrived), record.ordinal, record.offset, record.table};
 	}
 	qsort(plan.places, plan.n_places, sizeof(MgPlace), compare_places);
+}
+
+/* Returns the root of the table's partition tree, or the table itself. */
+static Oid
+root_of(Oid relid)
+{
+	List	   *ancestors = get_partition_ancestors(relid);
+
+	return ancestors != NIL ? llast_oid(ancestors) : relid;
+}
+
+/*
+ * Rows that are held back across a statement can be overtaken by those of another partition.  A
+ * subscriber of the whole table could then find a key twice, or delete the wrong row.
+ */
+static void
+require_order_within_tables(void)
+{
+	uint32		n_tables = mgrepl_open.at.n_tables;
+	Oid		   *roots = palloc(n_tables * sizeof(Oid));
+	uint32	   *tree_of = palloc(n_tables * sizeof(uint32));	/* first table with that root */
+	uint32	   *highest = palloc0(n_tables * sizeof(uint32));	/* ordinal sent, by tree */
+
+	for (uint32 i = 0; i < n_tables; i++)
+	{
+		roots[i] = root_of(mgrepl_open.tables[i].info.relid);
+		tree_of[i] = 0;
+		while (roots[tree_of[i]] != roots[i])
+			tree_of[i]++;
+	}
+	for (const MgPlace *place = plan.places; place < plan.places + plan.n_places; place++)
+	{
+		uint32		tree;
+
+		if (place->table == 0 || place->ordinal == 0)
+			continue;
+		tree = tree_of[place->table - 1];
+		if (place->ordinal < highest[tree])
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("cannot replicate the changes to table \"%s\" in their order",
+							mgrepl_open.tables[place->table - 1].info.name),
+					 errdetail("A trigger or function has changed another partition and then "
+							   "executed DDL, and the database has a logical replication slot."),
+					 errhint("Run the DDL before or after the statement that changes the table.")));
+		highest[tree] = place->ordinal;
+	}
 }
 
 /* ---- where it goes ---- */
@@ -651,6 +702,7 @@ mgrepl_capture_close(void)
 			check_unchecked();
 		if (mgrepl_open.by_content)
 			mgrepl_capture_key(mg_key_make(mgrepl_key_hash_by_content(), MG_KEY_KEY_SHARE));
+		mgrepl_icu_keys_capture();
 		mg_keys_normalize(mgrepl_open.keys, &mgrepl_open.at.n_keys);
 		mgrepl_open.n_sorted_keys = mgrepl_open.at.n_keys;
 		memset(&plan, 0, sizeof(plan));
@@ -664,6 +716,9 @@ mgrepl_capture_close(void)
 				find_chains(&window);
 			sort_events(&window);
 			free_window(&window);
+			if (mgrepl_open.at.n_barriers > 0 && mgrepl_write_order_differs() &&
+				mgrepl_has_remote_consumers())
+				require_order_within_tables();
 			put_events(&sink);
 			mgrepl_open.out_bytes = sink.n_bytes;
 			mgrepl_open.out_events = sink.n_events;

@@ -67,6 +67,7 @@
 #include "core/writeset.h"
 #include "pg/capture/evaluate.h"
 #include "pg/capture/foreign_key.h"
+#include "pg/capture/icu_keys.h"
 #include "pg/capture/keys.h"
 #include "pg/capture/known_keys.h"
 #include "pg/capture/new_uuids.h"
@@ -101,6 +102,7 @@ typedef struct MgKeyColumn
 	MgHashForm	form;
 	Oid			collation;
 	TypeCacheEntry *type;		/* lives as long as the backend */
+	bool		uses_icu;		/* see pg/capture/icu_keys.h */
 } MgKeyColumn;
 
 typedef struct MgIndexKey
@@ -305,6 +307,7 @@ describe_column(AttrNumber attnum, Oid typid, Oid collation)
 	if (column.form == MG_HASH_TYPE && OidIsValid(collation) && !get_collation_isdeterministic(collation) &&
 		column.type->hash_extended_proc != F_HASHTEXTEXTENDED)
 		column.form = column.type->hash_extended_proc == F_HASHBPCHAREXTENDED ? MG_HASH_TRIMMED : MG_HASH_NONE;
+	column.uses_icu = mgrepl_icu_keys_concern(typid, collation);
 	return column;
 }
 
@@ -330,6 +333,8 @@ value_hash(const MgKeyColumn *column, Datum value)
 		return 0;
 	if (column->form == MG_HASH_BYTES)
 		return datum_image_hash(value, column->type->typbyval, column->type->typlen);
+	if (unlikely(column->uses_icu))
+		mgrepl_icu_keys_note();
 
 	/* Under a nondeterministic collation hashbpcharextended() takes in the padding, which = leaves out. */
 	if (column->form == MG_HASH_TRIMMED)
@@ -1455,12 +1460,22 @@ mgrepl_keys_use_column(const MgRelKeys *keys, AttrNumber attnum)
 
 /* ---- another node's keys ---- */
 
+static bool
+any_uses_icu(const MgKeyColumn *columns, int n)
+{
+	for (int i = 0; i < n; i++)
+		if (columns[i].uses_icu)
+			return true;
+	return false;
+}
+
+/* The origin may have had another version of ICU, even if all members now have the same one. */
 bool
 mgrepl_keys_meet(const MgRelKeys *keys, TupleTableSlot *row, const mg_writeset *ws)
 {
 	uint64		hash;
 
-	if (keys->calls_users)
+	if (keys->calls_users || any_uses_icu(keys->row_columns, keys->n_row_columns))
 		return true;
 	slot_getsomeattrs(row, keys->attnum_max);
 	for (int i = 0; i < keys->n_indexes; i++)
@@ -1469,6 +1484,8 @@ mgrepl_keys_meet(const MgRelKeys *keys, TupleTableSlot *row, const mg_writeset *
 
 		if (!key->names_row)
 			continue;
+		if (!key->whole && any_uses_icu(key->columns, key->n_columns))
+			return true;
 
 		/* A writeset of release 1.6 has only the key of the whole constraint. */
 		if (key->overlaps && mg_writeset_has_key(ws, mg_key_make(whole_hash(key->seed), MG_KEY_NO_KEY_UPDATE)))

@@ -5,18 +5,22 @@
  */
 #include "postgres.h"
 
+#include "miscadmin.h"
 #include "utils/fmgroids.h"
 #include "utils/fmgrprotos.h"
 #include "utils/pg_lsn.h"
 
 #include "pg/followers/cluster_slot.h"
+#include "pg/followers/home.h"
 #include "pg/followers/home_gate.h"
 #include "pg/followers/local_slots.h"
+#include "pg/followers/registry.h"
 #include "pg/followers/slot_functions.h"
 #include "pg/node/xact_status.h"
 #include "pg/patch/builtins.h"
 #include "pg/submit/retry_effects.h"
 #include "pg/util/guc.h"
+#include "pg/writeset/consumers.h"
 
 static void
 refuse_cluster_slot(FunctionCallInfo fcinfo)
@@ -101,6 +105,14 @@ CREATING(pg_copy_logical_replication_slot_b, 1)
 CREATING(pg_copy_logical_replication_slot_c, 1)
 OUTLIVING(mgrepl_cluster_slot_sql_drop)
 
+/* The consumer of a cluster slot counts even here, because it can continue on another node. */
+static bool
+has_remote_consumers(void)
+{
+	return mgrepl_registry_has_cluster_slot() ||
+		(mgrepl_slot_home && mgrepl_home_read(MyDatabaseId).is_elsewhere);
+}
+
 void
 mgrepl_slot_functions_install(void)
 {
@@ -124,4 +136,5 @@ mgrepl_slot_functions_install(void)
 	};
 
 	mgrepl_builtins_replace(replacements, lengthof(replacements));
+	mgrepl_consumers_install(has_remote_consumers);
 }

@@ -50,6 +50,7 @@
 
 #include "core/wire.h"
 #include "pg/capture/capture.h"
+#include "pg/capture/icu_keys.h"
 #include "pg/capture/value_keys.h"
 #include "pg/catalog/ddl_reach.h"
 #include "pg/catalog/local_objects.h"
@@ -410,7 +411,7 @@ collect_keys(mg_key **result, bool definitions)
 			keys[n++] = own;
 			keys[n++] = mgrepl_tree_writers_key(own, MG_KEY_KEY_SHARE);
 		}
-		if (!by_row || mgrepl_read_set_is_whole(table) ||
+		if (!by_row || mgrepl_read_set_is_whole(table) || mgrepl_icu_keys_may_differ() ||
 			!unique_keys_are_stable(table, sends_own_key))
 			first_writer = 0;
 		for (int i = first_writer; i < MG_MEMBERS_MAX; i++)

@@ -17,6 +17,7 @@
 #include "pg/patch/builtins.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/capture_event.h"
+#include "pg/writeset/consumers.h"
 #include "pg/writeset/message_kinds.h"
 #include "pg/writeset/ready.h"
 #include "pg/writeset/value.h"
@@ -42,9 +43,19 @@ capture(const char *prefix, const bytea *content)
 static Datum
 shared_emit(PG_FUNCTION_ARGS)
 {
-	Datum		place = pg_logical_emit_message_bytea(fcinfo);
+	bool		is_transactional = PG_GETARG_BOOL(0);
+	Datum		place;
 
-	if (PG_GETARG_BOOL(0) && mgrepl_ddl_is_replicated_here())
+	if (!is_transactional && mgrepl_ddl_is_replicated_here() && mgrepl_has_remote_consumers())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a non-transactional logical message cannot be replicated"),
+				 errdetail("The database has a cluster slot, or a slot on another node, whose "
+						   "consumer would miss the message."),
+				 errhint("Use a transactional message, or SET mgrepl.replicate = off to write it "
+						 "on this node only.")));
+	place = pg_logical_emit_message_bytea(fcinfo);
+	if (is_transactional && mgrepl_ddl_is_replicated_here())
 		capture(text_to_cstring(PG_GETARG_TEXT_PP(1)), PG_GETARG_BYTEA_PP(2));
 	return place;
 }

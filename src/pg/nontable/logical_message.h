@@ -8,7 +8,7 @@
  * anew, in front of the rows around it.
  *
  * One that belongs to no transaction is about the stream that it is in, as a heartbeat is:
- * it stays on its node.
+ * it stays on its node.  It is refused if a consumer would miss it (pg/writeset/consumers.h).
  */
 #ifndef MGREPL_LOGICAL_MESSAGE_H
 #define MGREPL_LOGICAL_MESSAGE_H

@@ -74,7 +74,7 @@ is(receive(3), since(5), 'another node continues after the confirmed position');
 
 $c->sql(2, q{BEGIN; INSERT INTO t VALUES (1000); PREPARE TRANSACTION 'x'});
 $c->sql(2, q{SELECT pg_logical_emit_message(true, 'p', 'shared')});
-$c->sql(1, q{SELECT pg_logical_emit_message(false, 'p', 'local')});
+$c->sql(1, q{SET mgrepl.replicate = off; SELECT pg_logical_emit_message(false, 'p', 'local')});
 $c->sql(2, q{COMMIT PREPARED 'x'});
 like(receive(1), qr/^shared;?1000;$/, 'transactional messages and prepared transactions arrive');
 
