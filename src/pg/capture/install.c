@@ -43,6 +43,7 @@
 #include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
 #include "pg/util/extension.h"
+#include "pg/writeset/ready.h"
 
 #define CAPTURE_SCHEMA			"mgrepl"
 #define CAPTURE_FUNCTION		"capture_row"
@@ -415,6 +416,19 @@ makes_tables(Node *parsetree)
 }
 
 /* After any statement that may have made a table, on whichever node: from its first row it is captured. */
+/* The tables of information_schema get no trigger, so rows that are routed to one would stay here. */
+static void
+refuse_builtin_partition(Oid relid)
+{
+	if (OidIsValid(relid) && relid < FirstNormalObjectId &&
+		get_rel_relkind(relid) == RELKIND_RELATION && mgrepl_ddl_is_replicated_here())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("built-in table \"%s\" cannot be a partition in a replicated database",
+						get_rel_name(relid)),
+				 errhint("Attach a copy of the table.")));
+}
+
 void
 mgrepl_ddl_install_triggers(Node *parsetree)
 {
@@ -449,6 +463,7 @@ mgrepl_ddl_install_triggers(Node *parsetree)
 				{
 					Oid			relid = RangeVarGetRelid(castNode(PartitionCmd, cmd->def)->name, NoLock, true);
 
+					refuse_builtin_partition(relid);
 					if (OidIsValid(relid))
 						(void) mgrepl_capture_install(relid);
 				}

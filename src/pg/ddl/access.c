@@ -36,6 +36,7 @@
 #include "pg/capture/install.h"
 #include "pg/catalog/ddl_local.h"
 #include "pg/catalog/ddl_reach.h"
+#include "pg/conflict/make_way.h"
 #include "pg/ddl/access.h"
 #include "pg/ddl/constants.h"
 #include "pg/ddl/extension.h"
@@ -48,7 +49,9 @@
 #include "pg/ddl/reconcile/kept_rows.h"
 #include "pg/ddl/reconcile/repair.h"
 #include "pg/ddl/reconcile/sessions.h"
+#include "pg/ddl/reconcile/versions.h"
 #include "pg/ddl/repack.h"
+#include "pg/ddl/uncaptured.h"
 #include "pg/node/final_error.h"
 #include "pg/nontable/large_object.h"
 #include "pg/util/compat.h"
@@ -223,6 +226,13 @@ mgrepl_ddl_object_access(ObjectAccessType access, Oid class, Oid object, int sub
 		refuse_import_of_collations();
 	if (access == OAT_FUNCTION_EXECUTE)
 		mgrepl_repack_before_function(object);
+
+	/* Origins belong to this node, so an applier cannot commit or prepare in the session's place. */
+	if (access == OAT_FUNCTION_EXECUTE &&
+		(object == F_PG_REPLICATION_ORIGIN_CREATE || object == F_PG_REPLICATION_ORIGIN_DROP))
+		mgrepl_make_way_note_local();
+	if (mgrepl_is_applier)
+		mgrepl_versions_note_access(access, object);
 	if (class == ExtensionRelationId && access == OAT_POST_CREATE && mgrepl_ddl_inside.travels)
 		mgrepl_ddl_check_new_extension(object);
 	if (mgrepl_ddl_expects_nothing && (access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP))
@@ -231,6 +241,9 @@ mgrepl_ddl_object_access(ObjectAccessType access, Oid class, Oid object, int sub
 		!mgrepl_ddl_inside.definition && !is_internal(access, arg) && mgrepl_ddl_is_replicated_here() &&
 		!(access == OAT_POST_ALTER && mgrepl_repack_is_swapping()))
 		refuse_without_statement(object);
+	if ((access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP) &&
+		!is_internal(access, arg) && !mgrepl_repack_is_swapping())
+		mgrepl_uncaptured_note(class, object, access == OAT_DROP);
 	if (access == OAT_POST_CREATE && mgrepl_ddl_made != NULL)
 		note_made(class, object);
 	if (access == OAT_POST_CREATE && mgrepl_ddl_made != NULL && class == RelationRelationId && subid == 0 && is_internal(access, arg))

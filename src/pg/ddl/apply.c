@@ -49,6 +49,7 @@
 #include "pg/ddl/reconcile/digest.h"
 #include "pg/ddl/reconcile/grantors.h"
 #include "pg/ddl/reconcile/type_oids.h"
+#include "pg/ddl/reconcile/versions.h"
 #include "pg/ddl/retry.h"
 #include "pg/ddl/run.h"
 #include "pg/patch/process.h"
@@ -120,7 +121,10 @@ take_setting(const char *name, const char *value, Oid role)
 static void
 require_same_strings(const char *origin_value, const char *sql)
 {
-	if (strcmp(origin_value, "off") == 0 && MgStandardStrings && mgrepl_ddl_depends_on_strings(sql))
+	bool		differs = strcmp(origin_value, "off") == 0 && MgStandardStrings;
+
+	mgrepl_versions_note_other_strings(differs);
+	if (differs && mgrepl_ddl_depends_on_strings(sql))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("PostgreSQL %d cannot read a backslash in a string with standard_conforming_strings off; use E'...'",
@@ -173,6 +177,7 @@ run_as_on_origin(const MgStatement *st)
 		else
 			mgrepl_ddl_run(st->sql);
 		mgrepl_changes_hash_contents();
+		mgrepl_versions_examine(st->sql);
 	}
 	MG_END_RUN();
 }
@@ -223,6 +228,7 @@ mgrepl_ddl_apply(const mg_event *event)
 		mgrepl_ddl_travelling = NULL;
 		mgrepl_statement_type_seed = InvalidOid;
 		mgrepl_grantors_end();
+		mgrepl_versions_note_other_strings(false);
 		mgrepl_ddl_end_run();
 		mgrepl_process_set_timestamps(xact_start, statement_start);
 		mgrepl_session_reset_path(NULL);

@@ -79,6 +79,7 @@
 #include "pg/ddl/reconcile/unlogged.h"
 #include "pg/ddl/settings.h"
 #include "pg/ddl/statements.h"
+#include "pg/ddl/uncaptured.h"
 #include "pg/lock/serializable.h"
 #include "pg/node/error.h"
 #include "pg/node/final_error.h"
@@ -445,6 +446,7 @@ mgrepl_ddl_call_planned(const DdlCall *call, const DdlPlan *plan)
 {
 	bool		system_tables = allowSystemTableMods;
 	bool		replicate = mgrepl_replicate;
+	bool		expects_local_objects = mgrepl_ddl_expects_local_objects;
 	DdlInside outer = mgrepl_ddl_inside;
 	const char *travelling = mgrepl_ddl_travelling;
 	List	  **outer_made = mgrepl_ddl_made;
@@ -464,6 +466,7 @@ mgrepl_ddl_call_planned(const DdlCall *call, const DdlPlan *plan)
 	mgrepl_ddl_inside.empties = plan->empties_here ? plan : NULL;
 	mgrepl_ddl_inside.sorts = plan->what == DDL_LOCAL && IsA(call->pstmt->utilityStmt, ClusterStmt);
 	mgrepl_ddl_inside.import = plan->contents == DDL_CONTENTS_IMPORTED;
+	mgrepl_ddl_expects_local_objects = plan->what == DDL_LOCAL && plan->n_here > 0;
 	if (plan->mute)
 		mgrepl_replicate = false;
 	mgrepl_ddl_inside.everywhere = plan->what == DDL_REPLICATED &&
@@ -495,6 +498,7 @@ mgrepl_ddl_call_planned(const DdlCall *call, const DdlPlan *plan)
 		mgrepl_ddl_inside = outer;
 		mgrepl_ddl_travelling = travelling;
 		mgrepl_ddl_made = outer_made;
+		mgrepl_ddl_expects_local_objects = expects_local_objects;
 		allowSystemTableMods = system_tables;
 		mgrepl_replicate = replicate;
 	}

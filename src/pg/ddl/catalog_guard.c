@@ -23,6 +23,7 @@
 #include "pg/ddl/catalog_guard.h"
 #include "pg/ddl/plan/databases.h"
 #include "pg/ddl/plan/shared.h"
+#include "pg/ddl/uncaptured.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/ready.h"
@@ -99,6 +100,7 @@ mgrepl_catalog_guard_capture(void)
 void
 mgrepl_catalog_guard_check(void)
 {
+	mgrepl_uncaptured_check();
 	if (TransactionIdIsCurrentTransactionId(databases_altered_by))
 	{
 		changed_catalog = DatabaseRelationId;

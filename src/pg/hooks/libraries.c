@@ -3,7 +3,7 @@
  *
  * C code can allocate sequence values without the replaced built-in function, and delete rows
  * without firing triggers.  pg_cron does both for its jobs.  C code can also read a custom setting,
- * which DDL must then send to the other nodes, or start a worker in an isolated server.
+ * which DDL must then send to the other nodes, notify, or start a worker in an isolated server.
  *
  * No hook reports that a session has loaded a library, so the server's own call of dlopen() is
  * redirected, too.  Only common_calls are redirected in such a library.
@@ -15,6 +15,7 @@
 #include "access/heapam.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_type.h"
+#include "commands/async.h"
 #include "commands/sequence.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
@@ -27,6 +28,7 @@
 #include "pg/capture/install.h"
 #include "pg/hooks/libraries.h"
 #include "pg/isolation/isolation.h"
+#include "pg/nontable/notify.h"
 #include "pg/nontable/sequence.h"
 #include "pg/patch/library_calls.h"
 #include "pg/util/run_as.h"
@@ -88,6 +90,7 @@ read_option_by_name(const char *name, const char **canonical_name, bool missing_
 
 /* The calls that are redirected in every library */
 static const MgRedirection common_calls[] = {
+	{(pg_funcptr_t) Async_Notify, (pg_funcptr_t) mgrepl_notify_from_library},
 	{(pg_funcptr_t) GetConfigOption, (pg_funcptr_t) read_option},
 	{(pg_funcptr_t) GetConfigOptionByName, (pg_funcptr_t) read_option_by_name},
 	{(pg_funcptr_t) show_config_by_name, (pg_funcptr_t) mgrepl_custom_settings_read},

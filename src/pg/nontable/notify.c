@@ -80,6 +80,13 @@ shared_notify(PG_FUNCTION_ARGS)
 }
 
 void
+mgrepl_notify_from_library(const char *channel, const char *payload)
+{
+	Async_Notify(channel, payload);
+	capture(channel, payload != NULL ? payload : "");
+}
+
+void
 mgrepl_notify_said(const Node *stmt)
 {
 	const NotifyStmt *notify = (const NotifyStmt *) stmt;

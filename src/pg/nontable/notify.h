@@ -6,8 +6,6 @@
  * the session that said it; on other nodes the applier notifies, with its own pid.
  * Everywhere that happens in the turn: listeners get all notifications in the order
  * of the commits, when what they tell of is visible on their node.
- *
- * Not replicated: what C code notifies without NOTIFY and pg_notify() (contrib/tcn).
  */
 #ifndef MGREPL_NOTIFY_H
 #define MGREPL_NOTIFY_H
@@ -19,6 +17,9 @@
 
 /* From _PG_init: pg_notify(). */
 extern void mgrepl_notify_install(void);
+
+/* Replaces Async_Notify() in other libraries, such as contrib/tcn. */
+extern void mgrepl_notify_from_library(const char *channel, const char *payload);
 
 /* NOTIFY, LISTEN or UNLISTEN has been run in this session. */
 extern void mgrepl_notify_said(const Node *stmt);

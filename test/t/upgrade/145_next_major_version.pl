@@ -180,6 +180,16 @@ if ($now >= 19)
 	{
 		is($c->try(1, "${off}ALTER TABLE odd ALTER v SET DEFAULT $literal")->{err}, '', "... but not $literal");
 	}
+	$c->sql(1, q{CREATE TABLE nets (n inet); INSERT INTO nets VALUES ('::1');
+		CREATE FUNCTION label(inet) RETURNS text IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN host($1); END'});
+	like($c->try(1, "${off}CREATE INDEX ON nets (label(n))")->{err}, qr/cannot run a function/,
+		'a function could read its strings differently');
+	for my $node (1, 3)
+	{
+		like($c->try($node, 'CREATE SCHEMA later CREATE TABLE a (id int REFERENCES odd) CREATE TABLE odd (id int PRIMARY KEY)')->{err},
+			qr/differ in a foreign key/, "a reference to a later table is refused on node $node");
+	}
+	$c->sql(1, 'DROP TABLE nets');
 	for my $case (
 		[ 1, $off . q{ALTER TABLE odd ALTER v SET DEFAULT 'a\tb'} ],
 		[ 3, 'CREATE PUBLICATION sequences FOR ALL SEQUENCES' ],

@@ -45,6 +45,7 @@
 #include "pg/ddl/reconcile/names.h"
 #include "pg/ddl/reconcile/references.h"
 #include "pg/ddl/reconcile/result.h"
+#include "pg/ddl/reconcile/versions.h"
 #include "pg/node/counters.h"
 #include "pg/node/damage.h"
 #include "pg/node/error.h"
@@ -380,7 +381,10 @@ mgrepl_digest_note_result(const mg_reader *r)
 static void
 require_comparable(mg_reader r)
 {
-	if (mgrepl_environment_difference() != NULL && mg_read_u16(&r) != MG_PG_MAJOR)
+	int			origin_major = mg_read_u16(&r);
+
+	mgrepl_versions_check(origin_major);
+	if (mgrepl_environment_difference() != NULL && origin_major != MG_PG_MAJOR)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot compare the result with that of another major version"),
