@@ -33,6 +33,7 @@
 #include "pg/admin/admission.h"
 #include "pg/admin/health.h"
 #include "pg/admin/own_key.h"
+#include "pg/isolation/marker.h"
 #include "pg/node/branch.h"
 #include "pg/node/counters.h"
 #include "pg/node/donor.h"
@@ -54,7 +55,7 @@
 #define SETTINGS_FILE		"settings"
 #define REACHED_BYTES		(sizeof(mg_uuid) + 8 + 4)	/* a seqno and a checksum */
 #define LOG_ROOM_BYTES		(INT64CONST(4) * SEGMENT_BYTES)	/* that others' needs leave on the log's disk */
-#define FORMER_FILE			"former_members"	/* of the branch that this one has replaced */
+#define FORMER_FILE			"former_members"	/* of the branch that this one comes from */
 
 static mg_branch data_branch;	/* as the data records it */
 static mg_other_branch data_superseded_by;	/* likewise */
@@ -467,19 +468,31 @@ mgrepl_provider_watch_commits(void)
 }
 
 /*
- * Saves the addresses of the last view if the node's new branch replaces that view's.  The seeds
- * lose them as soon as a second node joins, and the old members would then never be closed.
+ * Saves the addresses of the last view for a new branch.  A successor closes those members, and a
+ * copy is closed by them.  The seeds do not serve for that: a backup has none, and they change as
+ * soon as a second node joins.
  */
 static void
-note_former_members(bool replaces)
+note_former_members(const mg_branch *branch)
 {
 	const mg_view *view = &mgrepl_me.resume.voters;
+	bool		is_copy = mg_branch_is_copy(branch->id);
+	bool		watches = mg_branch_outranks(branch->id, data_branch.id);
 	char		path[MAXPGPATH];
-	size_t		len = 0;
+	size_t		len;
 
-	former_members[0] = '\0';
-	for (uint32 i = 0; replaces && i < mg_view_size(view); i++)
+	/* A staging copy, and a node that was told to leave, are meant to be separate clusters. */
+	if (is_copy && mgrepl_isolation_kind() != MG_ISOLATION_STAGING &&
+		!mgrepl_flag_file_exists(mgrepl_gcache_dir, LEFT_FILE))
+		watches = true;
+
+	/* The successor of a copy still has the same original. */
+	if (!is_copy || !mg_branch_is_copy(data_branch.id))
+		former_members[0] = '\0';
+	len = strlen(former_members);
+	for (uint32 i = 0; watches && i < mg_view_size(view); i++)
 		if (view->members[i].role == MG_ROLE_DATA &&
+			!mgrepl_provider_lists_address(former_members, view->members[i].address) &&
 			len + strlen(view->members[i].address) + 1 < sizeof(former_members))
 			len += snprintf(former_members + len, sizeof(former_members) - len, "%s,",
 							view->members[i].address);
@@ -532,7 +545,7 @@ mgrepl_provider_record_branch(void)
 	if (!is_new && is_superseder_recorded(by))
 		return;
 	if (is_new && !is_continuation_of(branch, data_branch.id))
-		note_former_members(mg_branch_outranks(branch->id, data_branch.id));
+		note_former_members(branch);
 	data_branch = *branch;
 	data_superseded_by = by != NULL ? *by : (mg_other_branch) {0};
 	StartTransactionCommand();
@@ -942,7 +955,7 @@ mgrepl_provider_search_members(void)
 	mgrepl_provider_step(&in);
 
 	/*
-	 * Announce this branch to the members of the cluster that it replaced.  Only a synced node may
+	 * Announce this branch to the members of the cluster that it comes from.  Only a synced node may
 	 * do so: one without a leader would take those addresses for seeds, and delay its election.
 	 */
 	in.text = former_members;

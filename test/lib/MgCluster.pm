@@ -351,10 +351,19 @@ sub add_node
 		local *PostgreSQL::Test::RecursiveCopy::copypath = sub { rename $_[0], $_[1] or croak "rename $_[0]: $!" };
 		$node->init_from_backup($self->node($from), "for_" . $node->name);
 	}
+	out_of_reach($node) if $p{out_of_reach};
 	$self->_configure($i, conf => $p{conf});
 	$self->start_node($i);
 	$self->join_node($i, $from) if $p{join} // 1;
 	return $i;
+}
+
+# Makes a stopped copy forget its original's addresses, as if it were in an isolated network.
+sub out_of_reach
+{
+	my ($node) = @_;
+	unlink $node->data_dir . '/pg_stat/mgrepl.last_view';
+	return;
 }
 
 # A hot standby of node 1, without the library.  Returns its number.

@@ -101,7 +101,7 @@ is($c->sql($copy, 'SELECT string_agg(id::text, $$ $$ ORDER BY id) FROM t WHERE i
 $c->wait_size(2, $restored, $copy);
 
 # ---- a backup becomes a cluster beside the one that runs, at an address that a member knows ----
-my $beside = $c->add_node(join => 0, from => $restored);
+my $beside = $c->add_node(join => 0, from => $restored, out_of_reach => 1);
 $c->sql($restored, q{INSERT INTO t VALUES (600, 'behind the backup')});
 $c->settle($restored, $copy);
 $c->command($beside, 'SELECT mgrepl.bootstrap(force => true)');

@@ -59,7 +59,7 @@ $c->sql(1, 'INSERT INTO t VALUES (1)');
 $c->settle;
 
 # ---- a backup is bootstrapped beside the running cluster ----
-my $beside = $c->add_node(join => 0);
+my $beside = $c->add_node(join => 0, out_of_reach => 1);
 $c->command($beside, 'SELECT mgrepl.bootstrap(force => true)');
 $c->wait_synced($beside);
 my $branch = wait_status($beside, 'branch', qr/^[0-9a-f]{16}$/);

@@ -47,6 +47,7 @@ sub restore
 	my ($data, $address) = ($from->data_dir, $copy->address(1));
 
 	$node->init_from_backup($from, 'base');
+	MgCluster::out_of_reach($node);
 	$node->append_conf('postgresql.auto.conf', "restore_command = 'cp $data/pg_wal/%f %p'
 		recovery_target_name = 'it''s'\nrecovery_target_action = promote
 		mgrepl.cluster_address = ''\nmgrepl.listen_address = '$address'");

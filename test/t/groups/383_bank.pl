@@ -225,6 +225,7 @@ for my $name (@names)
 		'--listen-address=' . $c->address(1), "--mark=m$mark", '--source=' . $from->connstr('postgres'));
 
 	is($r->{exit}, 0, "cluster $name is restored to the mark") or BAIL_OUT($r->{err});
+	MgCluster::out_of_reach($node);
 	$node->restart;    # The test framework stops only the servers that it has started.
 	$c->main->command(1, 'SELECT mgrepl.bootstrap(force => true)');
 	$c->wait_synced(1);

@@ -46,6 +46,7 @@ my $identifier = sql('b', 'SELECT system_identifier FROM pg_control_system()');
 rmtree(data('a'));
 rename data('a') . '.backup', data('a') or BAIL_OUT("rename: $!");
 rmtree(data('a') . '/pgsql_tmp.mgrepl');
+unlink data('a') . '/pg_stat/mgrepl.last_view';    # or the former cluster would close it
 append_to_file(data('a') . '/postgresql.auto.conf', "mgrepl.cluster_address = ''\n");
 start('a');
 sql('a', 'SELECT mgrepl.bootstrap(force => true)');

@@ -101,6 +101,7 @@ sub recover
 	my ($i, $name) = @_;
 	my $node = PostgreSQL::Test::Cluster->new("r$i" . ($name =~ tr/.//dr));
 	$node->init_from_backup($c->node($i), "base$i");
+	MgCluster::out_of_reach($node);
 	my $port = PostgreSQL::Test::Cluster::get_free_port();
 	$node->append_conf('postgresql.conf', qq{
 archive_mode = off
