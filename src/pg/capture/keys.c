@@ -749,6 +749,26 @@ may_call_users(const MgKeyColumn *columns, int n)
 	return false;
 }
 
+/*
+ * Orders the indexes, and thus the locks on a row's values, in the same way on all nodes.  The OIDs cannot serve,
+ * because REINDEX CONCURRENTLY changes them on one node.  The order of the columns usually agrees with them.
+ */
+static int
+compare_indexes(const void *a, const void *b)
+{
+	const MgIndexKey *x = a;
+	const MgIndexKey *y = b;
+
+	if (x->primary != y->primary)
+		return x->primary ? -1 : 1;
+	for (int i = 0; i < x->n_uses && i < y->n_uses; i++)
+		if (x->uses[i] != y->uses[i])
+			return x->uses[i] - y->uses[i];
+	if (x->n_uses != y->n_uses)
+		return x->n_uses - y->n_uses;
+	return (x->seed > y->seed) - (x->seed < y->seed);
+}
+
 MgRelKeys *
 mgrepl_keys_build(MgRelInfo *info, Relation rel)
 {
@@ -766,8 +786,6 @@ mgrepl_keys_build(MgRelInfo *info, Relation rel)
 
 		if (!describe_index(info, lfirst_oid(cell), key))
 			continue;
-		if (key->indexoid == info->key)
-			keys->identity = keys->n_indexes;
 		key->names_row = key->indexoid == info->key || list_member_oid(info->keys_in_change, key->indexoid);
 		keys->calls_users |= key->names_row && !key->whole && may_call_users(key->columns, key->n_columns);
 		for (int i = 0; i < key->n_uses; i++)
@@ -775,6 +793,10 @@ mgrepl_keys_build(MgRelInfo *info, Relation rel)
 		keys->n_indexes++;
 	}
 	list_free(indexes);
+	qsort(keys->indexes, keys->n_indexes, sizeof(MgIndexKey), compare_indexes);
+	for (int i = 0; i < keys->n_indexes; i++)
+		if (keys->indexes[i].indexoid == info->key)
+			keys->identity = i;
 
 	add_branch(keys, mgrepl_key_hash_database());
 	add_table_branches(info, keys, RelationGetRelid(rel), true);
@@ -1181,7 +1203,9 @@ note_added(MgKeyList *list, const MgIndexKey *key, const TupleTableSlot *row)
 {
 	const MgEvaluated *e = key->evaluated;
 	MgAddedValue *added = palloc(sizeof(MgAddedValue));
+	int			at = list_length(list->added);
 
+	added->row = row;
 	added->position = list->n - 1;
 	added->index = key->indexoid;
 	for (int i = 0; i < key->n_columns; i++)
@@ -1196,7 +1220,16 @@ note_added(MgKeyList *list, const MgIndexKey *key, const TupleTableSlot *row)
 		else
 			added->values[i] = datumCopy(e->values[i], column->type->typbyval, column->type->typlen);
 	}
-	list->added = lappend(list->added, added);
+
+	/* PostgreSQL checks a row's indexes in the order of their OIDs. */
+	for (; at > 0; at--)
+	{
+		const MgAddedValue *earlier = list_nth(list->added, at - 1);
+
+		if (earlier->row != row || earlier->index < added->index)
+			break;
+	}
+	list->added = list_insert_nth(list->added, at, added);
 }
 
 static void
@@ -1246,7 +1279,7 @@ mgrepl_keys_row_to_lock(const MgRelKeys *keys, TupleTableSlot *row, mg_key_stren
 		return index_row_key(keys, &keys->indexes[keys->identity], row, mgrepl_keys_row(keys, row, strength));
 	slot_getsomeattrs(row, keys->attnum_max);
 
-	/* The seeds and the valid indexes are the same on all nodes, but the order of the list is not. */
+	/* The seeds and the valid indexes are the same on all nodes and in all releases. */
 	for (const MgIndexKey *key = keys->indexes; key < keys->indexes + keys->n_indexes; key++)
 		if (has_unique_keys(key) && key->valid && (chosen == NULL || key->seed < chosen->seed) &&
 			columns_hash(key->columns, key->n_columns, key->seed, key->nulls_equal, row, &hash))

@@ -88,6 +88,7 @@ extern uint64 mgrepl_keys_table(const MgRelKeys *keys);
 typedef struct MgAddedValue
 {
 	int			position;		/* of its key in the list */
+	const TupleTableSlot *row;	/* the row that adds the value */
 	Oid			index;
 	Datum		values[INDEX_MAX_KEYS];
 	bool		isnull[INDEX_MAX_KEYS];
@@ -99,7 +100,7 @@ typedef struct MgKeyList
 	int			n;
 	int			cap;
 	List	   *computed;		/* for mgrepl_keys_keep() */
-	List	   *added;			/* MgAddedValue, in the order of the keys */
+	List	   *added;			/* MgAddedValue, in the order in which this node checks them */
 } MgKeyList;
 
 /*

@@ -138,24 +138,80 @@ mgrepl_row_locks_defer_references(void)
 	deferring_statement = GetCurrentStatementStartTimestamp();
 }
 
-/*
- * Returns true if the value at this position of the list is a duplicate, and no other node is
- * freeing it.  The earlier keys are locked first, because PostgreSQL would wait in that order.
- */
-static bool
-stays_duplicate(const MgRowLocks *work, const MgAddedValue *value, int position)
+/* Returns the number of keys that precede the value both in the list and in this node's checks. */
+static int
+count_earlier_keys(const MgKeyList *list, const MgAddedValue *value)
 {
-	const mg_row_key *key = &work->list.keys[position];
+	int			n = value->position;
+	ListCell   *cell;
+
+	foreach(cell, list->added)
+	{
+		const MgAddedValue *other = lfirst(cell);
+
+		if (other->row == value->row && other->index > value->index)
+			n = Min(n, other->position);
+	}
+	return n;
+}
+
+/*
+ * Waits for the keys that PostgreSQL would wait for before it checks the value.  Those that would
+ * be out of the list's order are not locked, because that could deadlock with another node.
+ */
+static void
+await_earlier_keys(const MgKeyList *list, const MgAddedValue *value)
+{
+	int			n = count_earlier_keys(list, value);
+	ListCell   *cell;
+
+	(void) mgrepl_hold_rows(list->keys[0].table, MG_LOCK_ROW_EXCLUSIVE, list->keys, n, true);
+	foreach(cell, list->added)
+	{
+		const MgAddedValue *other = lfirst(cell);
+
+		if (other == value)
+			break;
+		if (other->position >= n && !mgrepl_holds_value(&list->keys[other->position]))
+			mgrepl_await_values(&list->keys[other->position], 1);
+	}
+}
+
+/* Returns true if the value is a duplicate, and no other node is freeing it. */
+static bool
+stays_duplicate(const MgRowLocks *work, const MgAddedValue *value)
+{
+	const mg_row_key *key = &work->list.keys[value->position];
 
 	if (mgrepl_holds_value(key) || !mgrepl_is_duplicate(work->rel, value))
 		return false;
-	(void) mgrepl_hold_rows(key->table, MG_LOCK_ROW_EXCLUSIVE, work->list.keys, position, true);
+	await_earlier_keys(&work->list, value);
 
 	/* An UPDATE can free a value and add an equal one. */
 	if (mgrepl_holds_value(key))
 		return false;
 	mgrepl_await_values(key, 1);
 	return mgrepl_is_duplicate(work->rel, value);
+}
+
+/* The value keeps its entry in the list, with the position -1. */
+static void
+remove_key_of(MgKeyList *list, MgAddedValue *value)
+{
+	int			position = value->position;
+	ListCell   *cell;
+
+	list->n--;
+	memmove(&list->keys[position], &list->keys[position + 1],
+			(list->n - position) * sizeof(mg_row_key));
+	value->position = -1;
+	foreach(cell, list->added)
+	{
+		MgAddedValue *other = lfirst(cell);
+
+		if (other->position > position)
+			other->position--;
+	}
 }
 
 /*
@@ -167,27 +223,22 @@ static void
 omit_duplicates(MgRowLocks *work, bool is_speculative)
 {
 	MgKeyList  *list = &work->list;
-	int			n_omitted = 0;
 	ListCell   *cell;
 
 	foreach(cell, list->added)
 	{
-		const MgAddedValue *value = lfirst(cell);
-		int			position = value->position - n_omitted;
+		MgAddedValue *value = lfirst(cell);
 
-		if (!stays_duplicate(work, value, position))
+		if (!stays_duplicate(work, value))
 			continue;
 		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_DUPLICATE, 1);
 		work->referenced.n = 0;
 		if (!is_speculative)
 		{
-			list->n = position;
+			list->n = count_earlier_keys(list, value);
 			return;
 		}
-		n_omitted++;
-		list->n--;
-		memmove(&list->keys[position], &list->keys[position + 1],
-				(list->n - position) * sizeof(mg_row_key));
+		remove_key_of(list, value);
 	}
 }
 

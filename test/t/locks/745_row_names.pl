@@ -5,7 +5,7 @@ use strict;
 use warnings;
 
 use MgCluster;
-use MgLocks qw(must outcome);
+use MgLocks qw(must outcome start_waiting);
 use Test::More;
 
 MgLogs::expect(qr/lock not available/);
@@ -159,6 +159,37 @@ for my $index (qw(contact_mail_key contact_phone_key))
 	is(try_lock($other, 'contact'), '55P03', "a lock holds after node 1 has rebuilt $index");
 	must($holder{1}, 'COMMIT');
 }
+
+# Node 1 now has the older index last, or first again.  Both nodes must queue for the same value.
+for my $index (qw(contact_mail_key contact_phone_key))
+{
+	my $insert = "INSERT INTO contact VALUES ('$index', '$index')";
+
+	must($ddl, "REINDEX INDEX CONCURRENTLY $index");
+	for my $first (1, 2)
+	{
+		my @queue = @holder{ $first, 3 - $first };
+		my $blocker = $first == 1 ? $other : $ddl;
+
+		must($blocker, "BEGIN; $insert");
+		must($_, 'BEGIN') for @queue;
+		is(scalar(grep { start_waiting($watcher, $_, $insert) } @queue), 2, 'two insertions wait');
+		must($blocker, 'ROLLBACK');
+		is(outcome($queue[0]->finish) . outcome($queue[0]->run('COMMIT')), '', '... the first commits');
+		is(outcome($queue[1]->finish), '23505', "... and the second fails, after rebuilding $index");
+		must($queue[1], "ROLLBACK; DELETE FROM contact WHERE mail = '$index'");
+	}
+}
+
+# A duplicate is reported in the node's own order of the indexes, also after a wait for a value.
+must($ddl, 'REINDEX INDEX CONCURRENTLY contact_mail_key');
+must($other, "BEGIN; INSERT INTO contact VALUES ('b', '2')");
+must($holder{1}, 'BEGIN');
+ok(start_waiting($watcher, $holder{1}, "INSERT INTO contact VALUES ('a', '2')"),
+	'an insertion waits for the first index of its node');
+must($other, 'COMMIT');
+like($holder{1}->finish->{err}, qr/contact_phone_key/, '... and then violates that index');
+must($holder{1}, "ROLLBACK; DELETE FROM contact WHERE mail = 'b'");
 
 # ---- CONCURRENTLY ----
 my $awaits_session = "SELECT count(*) FROM pg_locks WHERE locktype = 'virtualxid' AND NOT granted";
