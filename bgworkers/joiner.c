@@ -276,6 +276,15 @@ keeps_old_data(void)
 		mgrepl_condition_is_raised(MG_COND_CLOSED);
 }
 
+/* A former member is examined only if its data would be discarded, because it may be damaged. */
+static bool
+needs_database(void)
+{
+	const MgTransfer *t = &mgrepl_shared->transfer;
+
+	return mgrepl_sst_is_logical() || t->is_unrelated || !(t->auto_rebuild || keeps_old_data());
+}
+
 /* From the checks to the journal.  False: nothing has changed, `trouble` says why. */
 static bool
 attempt(MgSst *sst, mg_trouble *trouble)
@@ -431,8 +440,8 @@ prepare_server(void)
 		mgrepl_transfer_fail(why, MGREPL_SWAP_HINT);
 		return false;
 	}
-	if (t->is_unrelated)
-		mgrepl_note_local_databases();
+	if (OidIsValid(MyDatabaseId))
+		mgrepl_examine_local_databases();
 	return true;
 }
 
@@ -582,7 +591,7 @@ mgrepl_joiner_main(const MgWork *work)
 	if (mgrepl_transfer_stage() == MG_TRANSFER_ORDERED)
 	{
 		transferring = true;
-		if (mgrepl_sst_is_logical() || mgrepl_shared->transfer.is_unrelated)
+		if (needs_database())
 			mgrepl_worker_connect();
 		transfer_or_fail();
 	}

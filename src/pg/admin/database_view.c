@@ -165,14 +165,30 @@ mgrepl_database_report_object(void)
 	CommitTransactionCommand();
 }
 
-/* A database that cannot be examined counts as used. */
+typedef struct Search
+{
+	Oid			database;
+	bool		is_empty;		/* a visitor has found no object */
+} Search;
+
+static void
+search_database(void *arg)
+{
+	Search	   *search = arg;
+	MgVisit    *visit = mgrepl_visit_begin(search->database, "mgrepl_database_report_object",
+										   "", 0);
+	bool		found = mgrepl_visit_receive(visit, NULL, VISIT_TIMEOUT_MS) != NULL;
+
+	search->is_empty = mgrepl_visit_end(visit, VISIT_TIMEOUT_MS) == NULL && !found;
+}
+
+/* A database that cannot be examined, also for lack of a worker, counts as used. */
 static bool
 has_objects(Oid database)
 {
-	MgVisit    *visit = mgrepl_visit_begin(database, "mgrepl_database_report_object", "", 0);
-	bool		found = mgrepl_visit_receive(visit, NULL, VISIT_TIMEOUT_MS) != NULL;
+	Search		search = {.database = database};
 
-	return mgrepl_visit_end(visit, VISIT_TIMEOUT_MS) != NULL || found;
+	return mgrepl_try(search_database, &search) != NULL || !search.is_empty;
 }
 
 /* ---- what a state transfer would destroy ---- */
@@ -180,7 +196,7 @@ has_objects(Oid database)
 static bool
 has_local_data(const Database *database)
 {
-	/* Only an excluded database is judged by its files, which do not show functions or views. */
+	/* The files of an excluded database do not show functions or views; see has_own_contents(). */
 	bool		is_wanted = database->oid >= FirstNormalObjectId &&
 		mgrepl_guc_lists_database(NameStr(database->name));
 
@@ -188,19 +204,25 @@ has_local_data(const Database *database)
 		(is_wanted || has_data(database->oid));
 }
 
-/* The main database has mgrepl's tables, and may have been created only for them. */
+/* Does this database hold anything that the donor may lack?  This can start a visitor. */
 static bool
-has_unrelated_data(const Database *database)
+has_own_contents(const Database *database)
 {
+	bool		is_unrelated = mgrepl_shared->transfer.is_unrelated;
+
+	/* The main database has mgrepl's tables, and may have been created only for them. */
 	if (database->is_main)
-		return mgrepl_database_find_object() != NULL;
-	return database->has_files &&
-		(database->oid >= FirstNormalObjectId || has_data(database->oid) ||
-		 (strcmp(NameStr(database->name), "template0") != 0 && has_objects(database->oid)));
+		return is_unrelated && mgrepl_database_find_object() != NULL;
+	if (!database->has_files || (database->is_replicated && !is_unrelated))
+		return false;
+	if (is_unrelated ? database->oid >= FirstNormalObjectId || has_data(database->oid) :
+		has_local_data(database))
+		return true;
+	return strcmp(NameStr(database->name), "template0") != 0 && has_objects(database->oid);
 }
 
 static char *
-local_databases(bool is_unrelated)
+local_databases(bool (*is_local) (const Database *database))
 {
 	StringInfoData names;
 	ListCell   *cell;
@@ -210,15 +232,15 @@ local_databases(bool is_unrelated)
 	{
 		const Database *database = lfirst(cell);
 
-		if (is_unrelated ? has_unrelated_data(database) : has_local_data(database))
+		if (is_local(database))
 			appendStringInfo(&names, "%s%s", names.len > 0 ? ", " : "",
 							 quote_identifier(NameStr(database->name)));
 	}
 	return names.data;
 }
 
-void
-mgrepl_note_local_databases(void)
+static void
+note_databases(bool (*is_local) (const Database *database))
 {
 	MgTransfer *t = &mgrepl_shared->transfer;
 	MemoryContext caller = CurrentMemoryContext;
@@ -227,7 +249,7 @@ mgrepl_note_local_databases(void)
 
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	names = local_databases(t->is_unrelated);
+	names = local_databases(is_local);
 	if (names[0] != '\0')
 		ereport(LOG,
 				(errmsg("mgrepl: snapshot: the old data will be kept, because the cluster does not "
@@ -241,6 +263,19 @@ mgrepl_note_local_databases(void)
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(caller);
+}
+
+void
+mgrepl_note_local_databases(void)
+{
+	note_databases(has_local_data);
+}
+
+void
+mgrepl_examine_local_databases(void)
+{
+	if (mgrepl_shared->transfer.local_databases[0] == '\0')
+		note_databases(has_own_contents);
 }
 
 /* ---- SQL functions ---- */

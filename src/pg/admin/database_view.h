@@ -21,9 +21,13 @@ extern PGDLLEXPORT void mgrepl_database_report_object(void);
 /*
  * Stores in the order of a state transfer which databases it would destroy, and sets keep_old if
  * there are any.  If the donor belongs to the same cluster, it has the replicated databases and the
- * names of all others.  For unrelated data, this starts visitors and can raise an error.  Call it
- * in the main database, outside a transaction.
+ * names of all others.  Call these in the main database, outside a transaction.
+ *
+ * The first is for the provider of a former member, and judges only by files.  The second is for
+ * the joiner.  Unless the first has found a database, it reads the catalogs of each one, so it
+ * starts visitors and can raise an error.
  */
 extern void mgrepl_note_local_databases(void);
+extern void mgrepl_examine_local_databases(void);
 
 #endif							/* MGREPL_ADMIN_DATABASE_VIEW_H */

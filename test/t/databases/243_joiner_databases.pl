@@ -7,9 +7,12 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/changes to database "excluded" are not replicated/);
+
 my $c = MgCluster->new(
 	nodes => 1,
 	calm  => 1,
+	databases => 'postgres, shop',
 	conf  => $MgCluster::transfer_conf,
 	setup => "CREATE DATABASE shop;\n\\c shop\nCREATE TABLE t AS SELECT 1 AS id");
 my $joiner = $c->add_lone;    # with the tables of the extension in "postgres"
@@ -35,5 +38,13 @@ like($r->{err}, qr/being replaced by a state transfer/, 'another state transfer'
 unlike($r->{err}, qr/old data is kept/, '... does not count replicated databases');
 $c->wait_synced($joiner);
 is_deeply([ kept() ], \@kept, '... and keeps nothing more');
+
+$c->sql($joiner, "CREATE DATABASE excluded;\n\\c excluded\nCREATE FUNCTION only_here() RETURNS int RETURN 1");
+$c->sql($joiner, 'SELECT mgrepl.leave()');
+$c->try($joiner, "SELECT mgrepl.rebuild('gcomm://" . $c->address(1) . "')");
+$c->log_like($joiner, qr/old data will be kept.*databases: excluded$/m,
+	'a function in an unreplicated database counts');
+$c->wait_synced($joiner);
+MgCluster::wait_for('the second kept copy', sub { (() = kept()) == 2 });
 
 done_testing();
