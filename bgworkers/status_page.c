@@ -15,7 +15,6 @@
 #include "pg/admin/group_report.h"
 #include "pg/admin/health.h"
 #include "pg/admin/metrics.h"
-#include "pg/conflict/conflict_log.h"
 #include "pg/groups/monitor/group_conditions.h"
 #include "pg/node/counters.h"
 #include "pg/node/group_members.h"
@@ -25,7 +24,6 @@
 #define SAMPLE_MS		2000
 #define SAMPLES_MAX		301		/* ten minutes */
 #define EVENTS_MAX		8
-#define TABLES_MAX		5
 
 typedef struct Sample
 {
@@ -212,24 +210,6 @@ put_conditions(StringInfo to)
 	appendStringInfoChar(to, ']');
 }
 
-static void
-put_conflicts(StringInfo to)
-{
-	MgConflictCount counts[TABLES_MAX];
-	int			n = mgrepl_conflict_counts(counts, TABLES_MAX);
-
-	begin(to, "\"conflicts\":[");
-	for (int i = 0; i < n; i++)
-	{
-		begin(to, "{");
-		put_text(to, "database", counts[i].database_name);
-		put_text(to, "table", counts[i].name);
-		put_number(to, "count", (int64) (counts[i].cert_failures + counts[i].bf_aborts));
-		appendStringInfoChar(to, '}');
-	}
-	appendStringInfoChar(to, ']');
-}
-
 /* Times are ages, so the browser's clock does not matter. */
 static void
 put_history(StringInfo to)
@@ -285,7 +265,6 @@ mgrepl_status_page_write(StringInfo to)
 	mgrepl_group_members_json(to, false);
 	begin(to, "\"group_conditions\":");
 	mgrepl_group_conditions_json(to, false);
-	put_conflicts(to);
 	put_history(to);
 	appendStringInfoString(to, "}\n");
 }

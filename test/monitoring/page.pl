@@ -111,8 +111,8 @@ shows('p', qr/^Cluster shop .* mgrepl \Q$version\E /, 'it names the cluster and 
 shows('figure:first-child text', qr/^[1-9]\d*\n[\d.]+\n0\n10 min ago\n5 min ago\nnow$/,
 	'a plot has two labeled axes');
 shows('#members tbody', qr/^n1\tok\t.*\nn2\tok\t.*\nn3\tok\t/, 'all members are listed');
-shows('#conflicts tbody', qr/^postgres\tpublic\.orders\t[1-9]/, 'the table with conflicts is listed');
-unlike(MgHttp::get(1, '/status.json')->{content}, qr/secret|UPDATE/, 'no key or statement is sent');
+unlike(MgHttp::get(1, '/status.json')->{content},
+	qr/orders|secret|UPDATE/, 'no table name, key or statement is sent');
 shows('#groups', qr/^$/, 'a cluster without node groups has no table of them');
 is( run_script(q{return fetch('status.json').then(r => r.json()).then(status => {
 		show({ ...status, groups: [

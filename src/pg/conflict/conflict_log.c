@@ -328,7 +328,6 @@ record(const Cause *cause, bool at_certification)
 	LWLockAcquire(shared->lock, LW_EXCLUSIVE);
 	shared->entries[shared->n_entries++ % MGREPL_CONFLICTS_MAX] = entry;
 	count = count_of(entry.subject.relid);
-	strlcpy(count->database_name, mgrepl_database_name(), sizeof(count->database_name));
 	if (entry.subject.name[0] != '\0')
 		strlcpy(count->name, entry.subject.name, sizeof(count->name));
 	if (at_certification)

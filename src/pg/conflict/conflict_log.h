@@ -56,7 +56,6 @@ typedef struct MgConflict
 typedef struct MgConflictCount
 {
 	Oid			database;
-	char		database_name[NAMEDATALEN]; /* at the last conflict */
 	Oid			relid;			/* InvalidOid: the conflicts whose table is unknown */
 	char		name[MGREPL_CONFLICT_NAME_BYTES];	/* as in MgConflictSubject */
 	uint64		cert_failures;
