@@ -4,14 +4,22 @@
  * A home is stored like a cluster setting, as a setting of the role MG_ENTRY_ROLE.  So all
  * databases can read it, it is part of every state transfer, and no publication contains it.  The
  * name ends with the database's number, and the value is "claim/slot,.../node".
+ *
+ * A listed slot that the home lacks was either dropped, or lost with the node's data.  The home
+ * therefore keeps a receipt for each one, an empty file in pg_replslot.  A drop leaves it, whereas
+ * state transfers and base backups omit it like the slot.  A lost slot stays listed, and its name
+ * is refused.
  */
 #include "postgres.h"
+
+#include <unistd.h>
 
 #include "access/xact.h"
 #include "catalog/pg_database.h"
 #include "common/pg_prng.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
+#include "storage/fd.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/inval.h"
@@ -33,6 +41,7 @@
 #include "sst/settings.h"
 
 #define KEY_PREFIX		"mgrepl_home.database_"
+#define RECEIPT_PATH	"pg_replslot/%s.mgrepl"
 #define LOCK_SUBID		0x686d
 #define UPDATE_MS		60000L
 #define UPDATE_TRIES	5
@@ -44,6 +53,26 @@ typedef struct Request
 	uint64		claim;			/* to take the home with, or 0 */
 	NameData	slot;			/* to add, or empty */
 } Request;
+
+/* ---- receipts ---- */
+
+static bool
+has_receipt(const char *slot)
+{
+	return access(psprintf(RECEIPT_PATH, slot), F_OK) == 0;
+}
+
+static void
+write_receipt(const char *slot)
+{
+	const char *path = psprintf(RECEIPT_PATH, slot);
+	FILE	   *file = AllocateFile(path, PG_BINARY_W);
+
+	if (file == NULL || FreeFile(file) != 0)
+		ereport(ERROR,
+				(errcode_for_file_access(), errmsg("could not write file \"%s\": %m", path)));
+	fsync_fname("pg_replslot", true);
+}
 
 /* ---- reading ---- */
 
@@ -95,6 +124,17 @@ mgrepl_home_slots(const MgHome *home)
 	while (rest != NULL && rest[0] != '\0')
 		slots = lappend(slots, strsep(&rest, ","));
 	return slots;
+}
+
+static bool
+lists(const MgHome *home, const char *slot)
+{
+	ListCell   *cell;
+
+	foreach(cell, mgrepl_home_slots(home))
+		if (strcmp(lfirst(cell), slot) == 0)
+			return true;
+	return false;
 }
 
 uint64
@@ -154,7 +194,7 @@ list_slots(Oid database, const MgHome *home, const List *valid)
 		appendStringInfo(list, "%s,", NameStr(((const ReplicationSlot *) lfirst(cell))->data.name));
 	foreach(cell, mgrepl_home_slots(home))
 		if (mgrepl_local_slot_named(valid, lfirst(cell)) == NULL &&
-			mgrepl_home_spare_of(database, lfirst(cell)) != 0)
+			(mgrepl_home_spare_of(database, lfirst(cell)) != 0 || !has_receipt(lfirst(cell))))
 			appendStringInfo(list, "%s,", (const char *) lfirst(cell));
 	return list->data;
 }
@@ -169,8 +209,12 @@ is_outdated(Oid database)
 	if (home.is_elsewhere)
 		return false;
 	foreach(cell, slots)
-		if (mgrepl_local_slot_label(lfirst(cell)).claim == 0)
+	{
+		const ReplicationSlot *slot = lfirst(cell);
+
+		if (mgrepl_local_slot_label(slot).claim == 0 || !has_receipt(NameStr(slot->data.name)))
 			return true;
+	}
 	return strcmp(list_slots(database, &home, slots), home.slots) != 0 ||
 		(home.is_here && strcmp(home.node, mgrepl_node_name) != 0);
 }
@@ -243,6 +287,8 @@ write_record(const Request *request, uint64 *claim)
 	if (home.is_elsewhere)
 		return NIL;
 	slots = valid_slots(request->database, &home, NameStr(request->slot));
+	foreach(cell, slots)
+		write_receipt(NameStr(((const ReplicationSlot *) lfirst(cell))->data.name));
 	list = list_slots(request->database, &home, slots);
 	*claim = home.is_here && list[0] != '\0' ? home.claim : mgrepl_home_new_claim();
 	alter_role(psprintf("SET " KEY_PREFIX "%u TO %s", mgrepl_database_number_of(request->database),
@@ -265,6 +311,8 @@ mgrepl_home_update(void)
 	const Request *request = mgrepl_visit_argument();
 	uint64		claim = 0;
 	const List *slots;
+	MgHome		before;
+	MgHome		after;
 	ListCell   *cell;
 
 	SetCurrentStatementStartTimestamp();
@@ -272,6 +320,7 @@ mgrepl_home_update(void)
 	LockSharedObjectForSession(DatabaseRelationId, InvalidOid, LOCK_SUBID, ExclusiveLock);
 	PushActiveSnapshot(GetTransactionSnapshot());
 	MemoryContextSwitchTo(TopMemoryContext);
+	before = mgrepl_home_read(request->database);
 	slots = write_record(request, &claim);
 	PopActiveSnapshot();
 	CommitTransactionCommand();
@@ -286,6 +335,10 @@ mgrepl_home_update(void)
 		if (label.claim != claim && SearchNamedReplicationSlot(NameStr(slot->data.name), true))
 			mgrepl_local_slot_set_label(slot, (MgSlotLabel) {claim, label.moved_at});
 	}
+	after = mgrepl_home_read(request->database);
+	foreach(cell, mgrepl_home_slots(&before))
+		if (!lists(&after, lfirst(cell)))
+			(void) unlink(psprintf(RECEIPT_PATH, (const char *) lfirst(cell)));
 	UnlockSharedObjectForSession(DatabaseRelationId, InvalidOid, LOCK_SUBID, ExclusiveLock);
 	CommitTransactionCommand();
 }
@@ -322,8 +375,19 @@ void
 mgrepl_home_add(const char *slot)
 {
 	Request		request = {.database = MyDatabaseId};
+	bool		is_known = has_receipt(slot);
 	MgHome		home;
 
+	/* A receipt is removed after its name, so the record is read second. */
+	AcceptInvalidationMessages();
+	home = mgrepl_home_read(MyDatabaseId);
+	if (!is_known && home.is_here && lists(&home, slot))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("replication slot \"%s\" was lost when this node's data was replaced", slot),
+				 errdetail("A consumer that continued with a new slot would miss transactions."),
+				 errhint("Run \"mgreplctl slot move --force\" on this node, and give the consumer "
+						 "a new copy of the data.")));
 	namestrcpy(&request.slot, slot);
 	update(&request);
 	home = mgrepl_home_read(MyDatabaseId);

@@ -28,7 +28,10 @@ typedef struct MgHome
 /* The OIDs of the databases that have a record */
 extern List *mgrepl_home_databases(void);
 
-/* The names in a record.  A slot that is gone stays listed while its spare can restore it. */
+/*
+ * The names in a record.  A dropped slot stays listed while its spare can restore it.  One that was
+ * lost with the node's data stays until mgrepl_home_take(), and mgrepl_home_add() refuses its name.
+ */
 extern List *mgrepl_home_slots(const MgHome *home);
 
 /* The ID of a slot's spare (spare.h), or 0 */

@@ -12,7 +12,8 @@ MgLogs::expect(qr/cannot move replication slot/);
 
 my $http = PostgreSQL::Test::Cluster::get_free_port();
 my $c = MgCluster->new(nodes => 3, calm => 1,
-	conf => "wal_level = logical\nmax_slot_wal_keep_size = 1GB\nlisten_addresses = '127.0.0.1'\n",
+	conf => $MgCluster::transfer_conf
+	  . "wal_level = logical\nmax_slot_wal_keep_size = 1GB\nlisten_addresses = '127.0.0.1'\n",
 	node_conf => { 1 => "mgrepl.http_port = $http\n", map { $_ => "mgrepl.http_port = 0\n" } 2, 3 },
 	setup => 'CREATE TABLE orders (id int PRIMARY KEY); CREATE ROLE app');
 
@@ -111,5 +112,22 @@ $c->refuses(1, q{SELECT pg_create_logical_replication_slot('s_1_sync_2', 'pgoutp
 $c->sql(1, q{SELECT pg_drop_replication_slot('cluster_for_cdc')});
 is(move(3, '--force')->{exit}, 0, 'all slots can be abandoned');
 ok($c->try(2, create('anew'))->{ok}, 'which frees the home');
+
+# ---- a rebuild of the home ----
+$c->sql(2, create('dropped'));
+$c->sql(2, q{SELECT pg_drop_replication_slot('dropped');} . create('dropped'));
+$c->sql(2, q{SELECT pg_drop_replication_slot('dropped')});
+$c->wait_sql(2, q{SELECT count(*) FROM mgrepl.slots WHERE slot_name = 'dropped'}, 0);
+my $started = $c->sql(2, 'SELECT pg_postmaster_start_time()');
+$c->try(2, 'SELECT mgrepl.rebuild()');
+$c->wait_sql(2, "SELECT pg_postmaster_start_time() > '$started'");
+$c->wait_synced(2);
+$c->sql(2, create('dropped'));
+$c->refuses(2, create('anew'), '55000', qr/was lost when/,
+	'a consumer cannot create a slot again that a rebuild has removed');
+is($c->sql(2, q{SELECT state FROM mgrepl.slots WHERE slot_name = 'anew'}), 'missing',
+	'the view shows it');
+is(move(2, '--force')->{exit}, 0, 'the administrator abandons it');
+ok($c->try(2, create('anew'))->{ok}, 'which frees its name');
 
 done_testing();
