@@ -232,6 +232,14 @@ $c->sql(1, qq{CREATE OR REPLACE VIEW pg_buffercache AS $view; ALTER FUNCTION cit
 	ALTER EXTENSION citext DROP VIEW added; DROP FUNCTION pg_catalog.mine(), information_schema.mine(); DROP VIEW joined; DROP TABLE noting;
 	DROP OPERATOR s.= (int, int); ALTER TABLE slim RESET (toast.autovacuum_enabled)});
 
+# ---- changes of built-in objects, which the later transfers must find undone ----
+my $mapping = 'ALTER TEXT SEARCH CONFIGURATION pg_catalog.german';
+$c->sql(1, "ALTER FUNCTION pg_catalog.initcap(text) COST 7; $mapping DROP MAPPING FOR url");
+is_refused('a changed built-in object is named', 'built-in objects were changed',
+	'function pg_catalog.initcap(pg_catalog.text) (differs)',
+	'text search configuration pg_catalog.german (differs)');
+$c->sql(1, "ALTER FUNCTION pg_catalog.initcap(text) COST 1; $mapping ADD MAPPING FOR url WITH simple");
+
 # Roles are compared with the main database, which is loaded last.
 $c->sql($new, 'ALTER ROLE app SET work_mem = 1000');
 is_refused('so is a setting of a role', 'the copy differs from the donor', 'role setting app (differs)');
