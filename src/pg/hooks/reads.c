@@ -52,6 +52,7 @@
 #include "pg/node/error.h"
 #include "pg/nontable/sequence.h"
 #include "pg/patch/relation_locks.h"
+#include "pg/submit/login.h"
 #include "pg/submit/reserved.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/util/compat.h"
@@ -64,7 +65,8 @@
 static bool
 uses_anything(void)
 {
-	return (mgrepl_session_may(MG_SERVE_STATEMENTS) && !mgrepl_lacks_sync_wait()) || mgrepl_is_applier || IsParallelWorker() || MyBackendType == B_AUTOVAC_WORKER ||
+	return (mgrepl_session_may(MG_SERVE_STATEMENTS) && !mgrepl_lacks_sync_wait() && !mgrepl_login_bars_reads()) ||
+		mgrepl_is_applier || IsParallelWorker() || MyBackendType == B_AUTOVAC_WORKER ||
 		!mgrepl_in_database();
 }
 
@@ -243,6 +245,7 @@ mgrepl_reads_check_available(const PlannedStmt *plan)
 			check_write();
 		if (rte->rellockmode != RowExclusiveLock || (mgrepl_is_transparent() && mgrepl_replicate))
 			mgrepl_require_readable();
+		mgrepl_login_require_reader();
 	}
 }
 
@@ -288,6 +291,7 @@ mgrepl_reads_check_copy(const CopyStmt *stmt)
 		check_write();
 	else
 		mgrepl_require_readable();
+	mgrepl_login_require_reader();
 }
 
 /*

@@ -52,6 +52,7 @@
 #include "pg/nontable/large_object.h"
 #include "pg/patch/builtins.h"
 #include "pg/storage/served_database.h"
+#include "pg/submit/login.h"
 #include "pg/util/catalog_write.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/capture_event.h"
@@ -205,6 +206,7 @@ require_readable(void)
 		return;
 	precedes_read();
 	mgrepl_require_readable();
+	mgrepl_login_require_reader();
 }
 
 static Datum

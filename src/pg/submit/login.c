@@ -392,8 +392,9 @@ mgrepl_login_check_current(void)
 		decide_own(true);
 }
 
-void
-mgrepl_login_require(void)
+/* "action" is a verb for the error message. */
+static void
+require_decision(const char *action)
 {
 	uint64		index;
 
@@ -404,10 +405,30 @@ mgrepl_login_require(void)
 	if (awaits_decision)
 		ereport(ERROR,
 				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
-				 errmsg("this session cannot write until its node has caught up with the cluster"),
+				 errmsg("this session cannot %s until its node has caught up with the cluster",
+						action),
 				 errdetail("The login must be checked against the cluster's current roles."),
 				 errhint("Use another node. mgrepl.status shows what this node is waiting for."),
 				 mgrepl_errfinal()));
+}
+
+void
+mgrepl_login_require(void)
+{
+	require_decision("write");
+}
+
+bool
+mgrepl_login_bars_reads(void)
+{
+	return unlikely(awaits_decision) && !superuser_arg(GetAuthenticatedUserId());
+}
+
+void
+mgrepl_login_require_reader(void)
+{
+	if (mgrepl_login_bars_reads())
+		require_decision("read");
 }
 
 /* ---- in the notifier ---- */

@@ -14,6 +14,8 @@
  *
  * A pending session writes no replicated data.  The exception is the bootstrap superuser without a
  * password, which must be able to repair a stalled cluster.  Only the notifier checks that login.
+ * Nor does a pending session read such data, unless it has logged in as a superuser, who may have
+ * to save the data of a node that will never catch up.
  * See docs/decisions/0113.
  */
 #ifndef MGREPL_SUBMIT_LOGIN_H
@@ -45,6 +47,12 @@ extern void mgrepl_login_check_current(void);
  * with MG_READ_UNTIL_STALLED, and raises 57P03 if the node does not catch up.
  */
 extern void mgrepl_login_require(void);
+
+/* Returns true if this session must call the next function before it reads replicated data. */
+extern bool mgrepl_login_bars_reads(void);
+
+/* As mgrepl_login_require(), for such a read. */
+extern void mgrepl_login_require_reader(void);
 
 /*
  * For emit_log_hook.  Returns true for the warning that the password of an invitation expires soon,

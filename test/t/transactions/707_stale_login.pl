@@ -112,10 +112,12 @@ $c->unconfirmed(1, join ';', (map { $refused{$_}[0] } sort keys %refused),
 my %idle = map { $_ => log_in(3, $_, $_ eq 'follower' ? 'replication=true' : '') } keys %refused;
 my ($valid, $trusted) = map { log_in(3, $_) } qw(p_valid trusted);
 my $reader = log_in(3, 'p_writer', $optimistic);
-is(result(send_sql($reader, 'SELECT n FROM t')), 0, 'an optimistic read does not wait for the check');
+is(result(send_sql($reader, 'SELECT count(*) FROM mgrepl.members')), 3, 'a status view does not wait for the check');
 
 my %writers = map { $_ => send_sql(log_in(3, 'p_writer', $optimistic), $_) } (
 	'UPDATE t SET n = 1',
+	'SELECT n FROM t',
+	'SET mgrepl.dirty_reads = on; COPY t TO STDOUT',
 	'SET mgrepl.dirty_reads = on; INSERT INTO t VALUES (2, 1)',
 	'BEGIN ISOLATION LEVEL REPEATABLE READ; INSERT INTO t VALUES (3, 1); COMMIT',
 	'SET ROLE staff; INSERT INTO t VALUES (4, 1)',
@@ -162,8 +164,11 @@ $c->sql(3, 'SELECT mgrepl.desync(false)');
 $c->sql(3, 'SELECT mgrepl.leave()');
 $c->sql(1, 'ALTER ROLE p_writer NOLOGIN');
 my ($admitted, $locked_out) = map { log_in(3, $_) } qw(p_valid p_writer);
-is(result(send_sql($admitted, 'SET mgrepl.dirty_reads = on; SELECT count(*) FROM t')), 2,
-	'a node without a majority accepts logins');
+is(result(send_sql($admitted, 'SELECT 1')), 1, 'a node without a majority accepts logins');
+like(result(send_sql($locked_out, "SET mgrepl.dirty_reads = on; $_")),
+	qr/ERROR:  57P03: this session cannot read/, "... but they cannot run $_")
+  for 'SELECT count(*) FROM t', 'SELECT lo_get(1)';
+is(ask(3, 'SELECT count(*) FROM t'), 2, '... unless the role is a superuser');
 $c->command(3, q{SELECT mgrepl.join('gcomm://} . $c->address(1) . q{')});
 $c->wait_synced(3);
 ok(MgCluster::has_ended($locked_out->{pid}), 'when it returns, it ends the session of a locked role');
