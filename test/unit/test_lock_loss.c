@@ -6,6 +6,8 @@
  */
 #include "lock_owner.h"
 
+#include "core/lock/table.h"
+
 enum
 {
 	LEADER, WAITER, HOLDER
@@ -193,6 +195,36 @@ the_memory_of_many_locks_is_freed(void **state)
 	world_free(w);
 }
 
+/* The leader needs several rounds for the release, and the member's next request waits for them. */
+static void
+a_request_follows_a_long_release(void **state)
+{
+	world	   *w = holder_and_waiter(MG_LOCK_ROW);
+	mg_lock_op	row = {.type = MG_LOCK_CLAIM,.mode = MG_LOCK_EXCLUSIVE,.table = 4};
+	bool		had_more = false;
+
+	(void) state;
+	for (row.tag = 2; row.tag < MG_LOCK_ROUND_STEPS; row.tag++)
+	{
+		row.key = 8 * row.tag;
+		send_op(w, HOLDER, row);
+	}
+	serve(w, SECOND / 2);
+	send_op(w, HOLDER, (mg_lock_op) {.type = MG_LOCK_RELEASE});
+	row.type = MG_LOCK_ACQUIRE;
+	row.flags = MG_LOCK_LAST;
+	send_op(w, HOLDER, row);
+	for (int i = 0; i < 1000 && !holds(w, HOLDER); i++)
+	{
+		world_step(w, 1, 0);
+		had_more = had_more || mg_node_has_more(w->h[LEADER].node);
+	}
+	serve(w, SECOND / 10);
+	assert_true(had_more && holds(w, HOLDER) && holds(w, WAITER));
+	assert_false(mg_node_has_more(w->h[LEADER].node));
+	world_free(w);
+}
+
 int
 main(void)
 {
@@ -204,6 +236,7 @@ main(void)
 		cmocka_unit_test(a_waiter_gets_its_lock_if_the_link_returns_at_once),
 		cmocka_unit_test(a_request_in_parts_is_sent_once),
 		cmocka_unit_test(the_memory_of_many_locks_is_freed),
+		cmocka_unit_test(a_request_follows_a_long_release),
 	};
 
 	cmocka_set_test_filter(getenv("MG_TEST"));
