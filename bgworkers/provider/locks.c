@@ -11,7 +11,9 @@
 
 #include "bgworkers/provider/locks.h"
 #include "bgworkers/provider/provider_int.h"
+#include "bgworkers/provider/reads.h"
 #include "bgworkers/provider/reservations.h"
+#include "core/guard/veto.h"
 #include "core/lock/locks.h"
 #include "host/os/clock.h"
 #include "pg/node/lock_slots.h"
@@ -24,6 +26,8 @@
 static mg_buf input;
 static mg_lock_ops replies;		/* to the core, after the next pass over the slots */
 static mg_lock_ops probes;		/* not answered yet; "value" is the time of arrival */
+static mg_seqno vetoed = 0;		/* the last veto against this node's locks that sessions know of */
+static bool reset_loses_locks = false;	/* claims are void until the next RESET */
 
 static void
 mark_due(int procno)
@@ -273,6 +277,18 @@ expire_fenced(void)
 	mgrepl_lock_end_expired();
 }
 
+static void
+publish_veto(void)
+{
+	mg_veto_status status = mg_node_vetoes(mgrepl_me.node, MG_GUARD_LOCKS);
+
+	if (status.vetoed == vetoed)
+		return;
+	vetoed = status.vetoed;
+	reset_loses_locks = status.awaits_reset;
+	(void) pg_atomic_fetch_add_u32(&mgrepl_lock_shared->restarts, 1);
+}
+
 void
 mgrepl_provider_publish_locks(void)
 {
@@ -281,6 +297,7 @@ mgrepl_provider_publish_locks(void)
 	int64		published = (int64) pg_atomic_read_u64(&shared->fenced_until_us);
 	bool		expired;
 
+	publish_veto();
 	if (status.fenced_until_us == 0 && published != 0)
 	{
 		pg_atomic_write_u64(&shared->fenced_until_us, 0);
@@ -305,6 +322,9 @@ mgrepl_provider_forget_locks(void)
 	lose_list();
 	mg_lock_ops_clear(&replies);
 	mg_lock_ops_clear(&probes);
+	vetoed = 0;
+	reset_loses_locks = false;
+	mgrepl_provider_forget_reads();
 	pg_atomic_write_u64(&mgrepl_lock_shared->fenced_until_us, 0);
 	expire_fenced();
 	(void) pg_atomic_fetch_add_u32(&mgrepl_lock_shared->restarts, 1);
@@ -380,6 +400,9 @@ carry_out(mg_lock_op *op)
 			break;
 		case MG_LOCK_RESET:
 			reset_tables();
+			if (reset_loses_locks)
+				(void) pg_atomic_fetch_add_u32(&mgrepl_lock_shared->restarts, 1);
+			reset_loses_locks = false;
 			lose_list();
 			answer_probes(UINT64_MAX);
 			reply(*op, MG_LOCK_SYNCED);

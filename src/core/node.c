@@ -85,6 +85,7 @@ send_own(mg_node *node, const mg_input *in, uint8_t *bytes, uint64_t len, mg_seq
 	mg_pending_renew(node, p);
 	p->msgno = node->next_msgno++;
 	node->own_seen[p->msgno & MG_PENDING_MASK] = last_seen;
+	node->own_leased[p->msgno & MG_PENDING_MASK] = (flags & MG_SUBMIT_LEASED) != 0;
 	mg_renew_note_sent(node, bytes, len);
 	p->bytes = bytes;
 	p->len = p->got = len;
@@ -117,6 +118,20 @@ renew_reservations(mg_node *node)
 		send_own(node, &no_client, bytes, len, node->committed, MG_ENTRY_MAJORITY, 0);
 		node->more_to_deliver = true;	/* a leader orders it in the next round */
 	}
+}
+
+static void
+send_veto(mg_node *node)
+{
+	static const mg_input no_client = {.slot = -1};
+	uint64_t	len;
+	uint8_t    *bytes = node->vetoes.n > 0 && why_not_take(node) == NULL ?
+		mg_veto_next(node, &len) : NULL;
+
+	if (bytes == NULL)
+		return;
+	send_own(node, &no_client, bytes, len, node->delivered, MG_ENTRY_MAJORITY, 0);
+	node->more_to_deliver = true;	/* a leader orders it in the next round */
 }
 
 /* It is whole, and may go. */
@@ -432,6 +447,8 @@ round_work(mg_node *node)
 		mg_put_chunks(node);
 		mg_reads_round(node);
 		mg_locks_round(node);
+		mg_veto_round(node);
+		send_veto(node);
 		mg_batch_fill_frames(node);
 		mg_put_acks(node);
 		mg_reads_confirm(node);

@@ -4,7 +4,7 @@
  * A grant names the grantor's last delivered seqno.  Until it expires, the grantor needs the
  * holder's confirmation of each later writeset:
  *
- * - before delivery, if the holder is in the same segment or the writeset may notify;
+ * - before delivery, if the holder is in the same segment or the writeset may notify or veto;
  * - otherwise before acknowledging it, if it is the grantor's own.
  *
  * A lease needs a grant from every data member of a view, so each of them alone knows when all
@@ -26,6 +26,7 @@
 #define REFUSED_LEASES		10	/* a holder that was late gets no grant for so many lease times */
 #define SAME_SEGMENT_US		10000	/* a round trip that is longer by less is never "far" */
 #define OTHER_SEGMENT_US	2000
+#define KEPT_GRANT_US		10000	/* an expired grant that must be kept is checked this often */
 #define SEARCHED_BYTES		262144	/* the budget for finding a notification in a writeset */
 
 int64_t
@@ -204,9 +205,12 @@ mg_grants_are_unknown(const mg_node *node)
 		node->reads.unknown_until_us != 0;
 }
 
-/* DDL can notify without an event, and a large writeset is not searched. */
+/*
+ * Can the writeset have an effect elsewhere before its origin acknowledges it?  A notification and
+ * a veto can.  DDL can notify without an event, and a large writeset is not searched.
+ */
 static bool
-may_notify(const mg_entry *e)
+acts_at_delivery(const mg_entry *e)
 {
 	mg_writeset_opening opening;
 	mg_event	event;
@@ -219,7 +223,8 @@ may_notify(const mg_entry *e)
 	for (uint64_t at = 0; done && mg_writeset_next_event(&opening.ws, &at, &event);)
 		if (event.type == MG_EVENT_NOTIFY)
 			return true;
-	return !done || (opening.ws.header.flags & MG_WS_STATEMENT) != 0;
+	return !done || (opening.ws.header.flags & MG_WS_STATEMENT) != 0 ||
+		mg_writeset_is_veto(&opening.ws);
 }
 
 static void
@@ -236,9 +241,9 @@ mg_grants_allow(mg_node *node, const mg_entry *e)
 {
 	mg_reads   *reads = &node->reads;
 
-	reads->delays = grantor(node) != 0 && mg_grants_are_unknown(node) && may_notify(e);
+	reads->delays = grantor(node) != 0 && mg_grants_are_unknown(node) && acts_at_delivery(e);
 	for (mg_read_grant *g = reads->grants; g < reads->grants + reads->n_grants; g++)
-		if (g->heard < e->seqno && (g->same_segment || may_notify(e)))
+		if (g->heard < e->seqno && (g->same_segment || acts_at_delivery(e)))
 		{
 			await_holder(node, g, e->seqno);
 			reads->delays = true;
@@ -320,6 +325,8 @@ mg_grants_round(mg_node *node)
 		/* A holder in another segment confirms when it hears of a quorum. */
 		if (!g->same_segment && (node->ack_urgent != 0 || node->ack_lazy_us != 0))
 			node->ack_due = true;
+		if (node->now_us >= g->until_us && mg_clocks_keeps_grant(node, g->incarnation))
+			g->until_us = node->now_us + KEPT_GRANT_US;
 		if (g->starting_us == 0 && node->now_us >= g->until_us)
 		{
 			*g = reads->grants[--reads->n_grants];

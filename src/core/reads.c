@@ -27,14 +27,6 @@
 
 _Static_assert(MG_PEERS_MAX <= 32 && MG_MEMBERS_MAX <= 32, "sets of peers and members are words");
 
-typedef enum read_message
-{
-	READ_ASK = 1,				/* ticket, time, view id, at any distance, u8 read_wish */
-	READ_ANSWER,				/* the asker's incarnation, ticket and time; view id, ordered,
-								 * floor, u8 read_offer; if granted, the lease's length */
-	READ_CONFIRM = 5			/* view id, lease index.  3 and 4 are reserved. */
-} read_message;
-
 typedef enum read_offer
 {
 	OFFER_NONE = 0,
@@ -42,39 +34,13 @@ typedef enum read_offer
 	OFFER_GRANTED
 } read_offer;
 
-/* The last byte of READ_ASK. */
+/* The last byte of MG_READ_ASK. */
 typedef enum read_wish
 {
 	WISH_INDEX = 0,
 	WISH_LEASE,
 	WISH_RENEWAL				/* no reader waits, so the answer may travel with a batch */
 } read_wish;
-
-/* "i" is a peer, or -1 for all data members.  "last" and "lease_us" depend on the kind. */
-static void
-put_message(mg_node *node, int i, bool can_wait, read_message kind, const uint64_t *words, size_t n,
-			uint8_t last, int64_t lease_us)
-{
-	mg_buf	   *b = i < 0 ? &node->out_all : &node->peers[i].out;
-	size_t		mark;
-
-	if (i >= 0 && can_wait && mg_batch_expects_frame(node, i))
-	{
-		b = &node->peers[i].batch.frame;
-		mark = mg_msg_deferred(node, i, MG_MSG_READS);
-		mg_batch_owe(node, i);
-	}
-	else
-		mark = i < 0 ? mg_msg_all(node, MG_MSG_READS) : mg_msg_peer(node, i, MG_MSG_READS);
-	mg_buf_put_u8(b, (uint8_t) kind);
-	for (size_t k = 0; k < n; k++)
-		mg_buf_put_u64(b, words[k]);
-	if (kind != READ_CONFIRM)
-		mg_buf_put_u8(b, last);
-	if (lease_us != 0)
-		mg_buf_put_u64(b, (uint64_t) lease_us);
-	mg_msg_end(b, mark);
-}
 
 static bool
 takes_reads(const mg_node *node, int i)
@@ -100,8 +66,9 @@ on_ask(mg_node *node, int i, mg_reader *r)
 		return;
 	if (view_id == node->latest.id && mg_grants_is_willing(node, i, at_any_distance))
 		offer = wish != WISH_INDEX ? OFFER_GRANTED : OFFER_WILLING;
-	put_message(node, i, wish == WISH_RENEWAL, READ_ANSWER, words, sizeof(words) / sizeof(words[0]),
-				(uint8_t) offer, offer == OFFER_GRANTED ? mg_grants_give(node, i, floor) : 0);
+	mg_reads_put(node, i, wish == WISH_RENEWAL, MG_READ_ANSWER, words,
+				 sizeof(words) / sizeof(words[0]), (uint8_t) offer,
+				 offer == OFFER_GRANTED ? mg_grants_give(node, i, floor) : 0);
 }
 
 /* ---- as a reader ---- */
@@ -246,7 +213,8 @@ lease_is_promising(const mg_node *node)
 		if (node->view.members[m].role == MG_ROLE_DATA &&
 			node->now_us >= node->reads.answers[m].willing_until_us)
 			return false;
-	return !node->leave_asked && node->stop_us == 0 && node->ordered >= node->reads.leader_index;
+	return !node->leave_asked && node->stop_us == 0 && !node->clocks.is_barred &&
+		node->ordered >= node->reads.leader_index;
 }
 
 static void
@@ -273,9 +241,10 @@ ask(mg_node *node)
 		if (mg_grants_lease_us(node, i) < reads->lease_us)
 			reads->lease_us = mg_grants_lease_us(node, i);
 		if (!leader_only || id == node->leader)
-			put_message(node, i, can_wait, READ_ASK, words, sizeof(words) / sizeof(words[0]),
-						wish, 0);
+			mg_reads_put(node, i, can_wait, MG_READ_ASK, words, sizeof(words) / sizeof(words[0]),
+						 wish, 0);
 	}
+	mg_clocks_ask(node, lease, can_wait);
 	if (lease)
 	{
 		reads->confirm_until_us = node->now_us + 2 * MG_GRANT_MAX_US;
@@ -388,11 +357,11 @@ mg_reads_receive(mg_node *node, int i, mg_reader *r)
 
 	if (!takes_reads(node, i) || node->self == 0 || mg_is_arbitrator(node))
 		return;
-	if (kind == READ_ASK)
+	if (kind == MG_READ_ASK)
 		on_ask(node, i, r);
-	else if (kind == READ_ANSWER)
+	else if (kind == MG_READ_ANSWER)
 		on_answer(node, i, r);
-	else if (kind == READ_CONFIRM)
+	else if (kind == MG_READ_CONFIRM)
 	{
 		mg_seqno	view_id = mg_read_u64(r);
 		mg_seqno	index = mg_read_u64(r);
@@ -400,6 +369,10 @@ mg_reads_receive(mg_node *node, int i, mg_reader *r)
 		if (mg_message_is_whole(node, r))
 			mg_grants_on_confirm(node, i, view_id, index);
 	}
+	else if (kind == MG_READ_CLOCK_QUESTION)
+		mg_clocks_on_question(node, i, r);
+	else if (kind == MG_READ_CLOCK_ANSWER)
+		mg_clocks_on_answer(node, i, r);
 	else
 		r->bad = true;
 }
@@ -423,6 +396,7 @@ mg_reads_round(mg_node *node)
 		return;
 	follow_view(node);
 	mg_grants_round(node);
+	mg_clocks_round(node);
 	if (is_time_to_ask(node) && view_is_settled(node))
 		ask(node);
 	node->reads.ages = false;
@@ -444,7 +418,7 @@ mg_reads_confirm(mg_node *node)
 		if (to_all || (takes_reads(node, i) && node->peers[i].out.len > 0))
 		{
 			reads->status.lease_index = reads->known;
-			put_message(node, i, false, READ_CONFIRM, words, 2, 0, 0);
+			mg_reads_put(node, i, false, MG_READ_CONFIRM, words, 2, 0, 0);
 		}
 }
 
@@ -454,7 +428,8 @@ mg_reads_wants_tick(const mg_node *node)
 	const mg_reads *reads = &node->reads;
 
 	return node->self != 0 &&
-		(reads->ages || (reads->status.answered < reads->status.wanted && view_is_settled(node)));
+		(reads->ages || mg_clocks_wants_tick(node) ||
+		 (reads->status.answered < reads->status.wanted && view_is_settled(node)));
 }
 
 mg_reads_status
@@ -462,6 +437,8 @@ mg_node_reads(const mg_node *node)
 {
 	mg_reads_status status = node->reads.status;
 
+	if (node->clocks.is_barred)
+		status.lease_until_us = 0;
 	status.announced = mg_grants_announced(node);
 	return status;
 }

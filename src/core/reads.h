@@ -44,6 +44,17 @@ extern mg_reads_status mg_node_reads(const mg_node *node);
 
 /* ---- private to the core ---- */
 
+/* The first byte of MG_MSG_READS.  3 and 4 are reserved. */
+typedef enum mg_read_message
+{
+	MG_READ_ASK = 1,			/* ticket, time, view id, at any distance, u8 read_wish */
+	MG_READ_ANSWER,				/* the asker's incarnation, ticket and time; view id, ordered,
+								 * floor, u8 read_offer; if granted, the lease's length */
+	MG_READ_CONFIRM = 5,		/* view id, lease index */
+	MG_READ_CLOCK_QUESTION,		/* time, echo, the lease's length, u8 state (guard/clocks.c) */
+	MG_READ_CLOCK_ANSWER		/* the asker's incarnation and time, the own time, u8 0 */
+} mg_read_message;
+
 /* A member's latest answer in the current view. */
 typedef struct mg_read_answer
 {
@@ -114,6 +125,13 @@ extern bool mg_reads_may_deliver(mg_node *node, const struct mg_entry *e);
 
 /* Call after the round's acknowledgements.  Adds a confirmation to the frames that are open. */
 extern void mg_reads_confirm(mg_node *node);
+
+/*
+ * core/guard/message.c.  "i" is a peer, or -1 for all data members.  "last" and "lease_us" depend
+ * on the kind.  With "can_wait", the message may travel with a batch.
+ */
+extern void mg_reads_put(mg_node *node, int i, bool can_wait, mg_read_message kind,
+						 const uint64_t *words, size_t n, uint8_t last, int64_t lease_us);
 
 /* core/read_grants.c; "i" is a peer */
 extern int64_t mg_grants_lease_us(const mg_node *node, int i);

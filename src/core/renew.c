@@ -73,9 +73,8 @@ mg_renew_note_delivered(mg_node *node, const mg_entry *e, const mg_writeset *ws,
 	}
 }
 
-/* Returns a payload with a writeset of only these keys, or NULL.  Sets header->total_len. */
-static uint8_t *
-encode_keys(mg_node *node, mg_writeset_header *header, const mg_key *keys)
+uint8_t *
+mg_payload_of_keys(mg_node *node, mg_writeset_header *header, const mg_key *keys)
 {
 	uint32_t	crc = mg_writeset_crc_begin(header);
 	uint8_t    *bytes = mg_payload_alloc(node, header->total_len, false);
@@ -107,7 +106,7 @@ mg_renew_reservation(mg_node *node, mg_reservation *r, uint64_t *len)
 		return NULL;
 	keys = mg_realloc(NULL, n_reserved * sizeof(mg_key));
 	header.n_keys = mg_cert_reserved_keys(node->cert, self, r->trx_id, keys);
-	bytes = header.n_keys > 0 ? encode_keys(node, &header, keys) : NULL;
+	bytes = header.n_keys > 0 ? mg_payload_of_keys(node, &header, keys) : NULL;
 	mg_free(keys);
 	if (bytes != NULL)
 		r->renewal = node->next_msgno;

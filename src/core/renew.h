@@ -31,6 +31,9 @@ extern void mg_renew_note_delivered(mg_node *node, const mg_entry *e, const mg_w
  */
 extern uint8_t *mg_renew_reservation(mg_node *node, mg_reservation *r, uint64_t *len);
 
+/* Returns a payload with a writeset of only these keys, or NULL.  Sets header->total_len. */
+extern uint8_t *mg_payload_of_keys(mg_node *node, mg_writeset_header *header, const mg_key *keys);
+
 /* In each round: advances the positions at which the own drafts hold the floor. */
 extern void mg_renew_drafts(mg_node *node);
 

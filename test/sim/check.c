@@ -14,6 +14,8 @@
  * every one of these entries was among what some crash has lost; who has the
  * lost entries in its store must never deliver anything on top of them.
  */
+#include "core/guard/veto.h"
+#include "sim/commit/guards.h"
 #include "sim/sim.h"
 
 #include <stdlib.h>
@@ -53,6 +55,7 @@ entry_parse(world *w, const uint8_t *bytes, size_t len, sim_entry *e)
 		sim_fail(w, "a writeset in the order is not what a client has sent");
 	e->is_writeset = true;
 	e->is_renewal = (ws.header.flags & MG_WS_RESERVE) != 0 && ws.header.time_us == 0;
+	e->is_veto = mg_writeset_is_veto(&ws);
 	e->ws_bytes = ws.header.total_len;
 	e->ws_flags = ws.header.flags;
 	e->last_seen = ws.header.last_seen;
@@ -266,7 +269,8 @@ history_fork(world *w, sim_host *h, mg_seqno seqno)
 		  (unsigned long long) w->n_history);
 	for (mg_seqno s = seqno; s <= w->n_history; s++)
 	{
-		sim_trx    *t = w->history[s].e.trx_id <= w->n_trx ? &w->trx[w->history[s].e.trx_id] : NULL;
+		uint64_t	id = w->history[s].e.trx_id;
+		sim_trx    *t = id != 0 && id <= w->n_trx ? &w->trx[id] : NULL;
 
 		if (t != NULL && t->found == s)
 		{
@@ -376,7 +380,7 @@ check_client_told(world *w, mg_seqno seqno)
 	uint64_t	id = x->e.trx_id;
 	sim_trx    *t;
 
-	if (!x->e.is_writeset || x->e.is_renewal)
+	if (!x->e.is_writeset || x->e.is_renewal || x->e.is_veto)
 		return;
 	if (id == 0 || id > w->n_trx)
 		sim_fail(w, "seqno %llu is of trx %llu, which nobody has sent", (unsigned long long) seqno, (unsigned long long) id);
@@ -483,6 +487,7 @@ history_add(world *w, sim_host *h, mg_seqno seqno, const sim_record *record, sim
 	}
 	if ((x->e.h.flags & MG_ENTRY_UNLOCKED) != 0)
 		locks_check_unlocked(w, seqno);
+	guards_check_entry(w, seqno);
 	if (passed && x->e.n_ops > 0)
 		apply_spoil(w, x);
 	if (passed && w->n_aside > 0)

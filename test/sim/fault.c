@@ -9,6 +9,7 @@
  * bootstraps the most complete node by force.  Then, in half of the seeds, a minority of the last view fails
  * for good, and the others must go on; and all of it once more.
  */
+#include "sim/commit/guards.h"
 #include "sim/sim.h"
 
 #include <stdlib.h>
@@ -194,6 +195,7 @@ fault_resume(world *w, int a, int b)
 		return;
 	TRACE(w, a, "goes on");
 	h->paused = false;
+	guards_resume(w, h);
 	w->stirred_us = w->now;
 	host_wake(w, h, 1);
 }
@@ -205,6 +207,7 @@ fault_pause(world *w, sim_host *h, int64_t for_us)
 		return;
 	TRACE(w, h->index, "paused for %lld ms", (long long) (for_us / MS));
 	w->sum.pauses++;
+	guards_pause(w, h);
 	h->paused = true;
 	h->round_us = 0;
 	if (for_us > 0)

@@ -6,6 +6,7 @@
  * inputs in another order each time, and carries out what concerns the store and its
  * clients.  The process may end between any two effects.
  */
+#include "sim/commit/guards.h"
 #include "sim/sim.h"
 
 #include <stdlib.h>
@@ -802,6 +803,7 @@ host_round(world *w, sim_host *h)
 	renew_check(w, h);
 	reads_publish(w, h);
 	locks_publish(w, h);
+	guards_publish(w, h);
 	if (h->desync_due)
 		tell_desync(w, h);
 	carry_out_all(w, h);

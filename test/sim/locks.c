@@ -15,6 +15,7 @@
  * The rows of a batch must pass the same checks as any other row lock.  Their sessions act as
  * pg/lock/batch_rows.c does.
  */
+#include "sim/commit/guards.h"
 #include "sim/sim.h"
 
 #include "core/keytable.h"
@@ -208,7 +209,10 @@ check_holder(world *w, witness taker, const mg_lock_op *lock, int host, const se
 			s->tag > s->locks[k].tag)
 			continue;
 		if (!mg_lock_is_fenced(lock->kind))
+		{
 			suspect(w, taker, (witness) {host, s->resets[k]}, "hold one lock");
+			guards_note_double_lock(w, taker.host, taker.resets, host, s->resets[k]);
+		}
 		else if (fence_holds(w, host, s->generation) && !w->clocks_lie && w->sum.forks == 0 &&
 				 w->sum.bootstraps_forced == 0)
 			sim_fail(w, "%s and %s hold one fenced lock", w->hosts[taker.host].name,
@@ -756,6 +760,7 @@ end_session(world *w, lock_host *x)
 	x->n_holes = 0;
 	memset(x->strong_modes, 0, sizeof(x->strong_modes));
 	x->resets++;
+	guards_note_reset(w, (int) (x - w->locks->hosts), x->resets);
 	w->locks->reset_us = w->now;
 }
 

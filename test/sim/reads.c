@@ -8,7 +8,9 @@
  * A read by ticket must cover all that any node has delivered.  A read by lease must cover all
  * that was acknowledged or notified, and all that a reader in its segment could have seen.  Leases
  * are used only in seeds without clock faults, and their clocks run up to 8 % fast or slow.
+ * commit/guards.c checks the reads under a lease during which a clock has stopped.
  */
+#include "sim/commit/guards.h"
 #include "sim/sim.h"
 
 #include "core/group/group.h"
@@ -90,11 +92,17 @@ acknowledge(world *w, const sim_host *h)
 	}
 }
 
+static bool
+misses(mg_seqno index, const sim_host *h, mg_seqno needs)
+{
+	return index < needs && h->store.committed < needs;
+}
+
 static void
 check_read(world *w, const sim_host *h, mg_seqno index, mg_seqno needs, const char *how)
 {
 	w->reads->hosts[h->index].awaited = index;
-	if (index < needs && h->store.committed < needs)
+	if (misses(index, h, needs))
 		sim_fail(w, "a read by %s on %s waits for seqno %llu and misses seqno %llu", how, h->name,
 				 (unsigned long long) index, (unsigned long long) needs);
 }
@@ -134,6 +142,8 @@ begin_read(world *w, sim_host *h, reader *r, bool lease)
 	}
 	for (int i = 0; i < w->n; i++)
 		acknowledge(w, &w->hosts[i]);
+	if (guards_note_read(w, h, misses(x->shared.lease_index, h, w->reads->acknowledged)))
+		return;
 	check_lease(w, h, w->reads->acknowledged, "lease");
 	check_lease(w, h, w->reads->notified, "lease, after a notification,");
 	for (int i = 0; i < w->n; i++)
@@ -154,7 +164,7 @@ reader_acts(world *w, int host, int k)
 	forget_lost(w);
 	if (!host_works(h) || h->paused)
 		r->since_us = w->now;	/* no answer is due meanwhile */
-	if (r->ticket == 0 && !h->out)
+	if (r->ticket == 0 && !h->out && !(h->paused && guards_stop_clock(w, h)))
 		begin_read(w, h, r, lease);
 	world_call(w, between(w, 1, lease ? w->reads->think_us : 300 * MS), reader_acts, host, k);
 }
@@ -182,11 +192,13 @@ reads_begin(world *w)
 			for (int k = 0; k < READERS; k++)
 				world_call(w, 1, reader_acts, i, k);
 	}
+	guards_begin(w, w->reads->leases);
 }
 
 void
 reads_end(world *w)
 {
+	guards_end(w);
 	mg_free(w->reads);
 	w->reads = NULL;
 }

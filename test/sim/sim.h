@@ -62,6 +62,7 @@
 	X(reads_by_ticket) X(reads_by_lease) X(reads_with_direct_holders) X(announcements_awaited) X(announcements_timed_out) \
 	X(locks_granted) X(locks_by_lease) X(locks_fenced) X(locks_busy) X(locks_expired) X(leases_revoked) X(holes) X(deadlocks) \
 	X(rows_chosen) X(rows_skipped) X(batch_rows) X(batch_verifications) X(batch_conflicts) \
+	X(vetoes) X(double_locks) X(changes_enforced) X(clock_stops) X(stale_reads) X(stale_writes_failed) \
 	X(clean_changes) X(silences_survived) \
 	X(apply_failures) X(outcomes) X(set_aside) X(differ) X(votes_awaited) X(witness_scenes) \
 	X(trials) X(trials_refused) X(trials_too_slow) X(trials_unanswered) X(trials_yielded) X(trials_lost) X(drafts_repeated) \
@@ -164,6 +165,7 @@ typedef struct sim_entry
 	mg_seqno	last_seen;
 	uint64_t	trx_id;
 	uint32_t	n_keys;
+	bool		is_veto;
 	mg_key		keys[KEYS_MAX];
 	uint32_t	n_ops;
 	sim_op		ops[OPS_MAX];
@@ -627,6 +629,7 @@ typedef struct world
 	struct sim_thin *thin;		/* thin.c; NULL in an ordinary run */
 	struct sim_reads *reads;	/* reads.c */
 	struct sim_locks *locks;	/* locks.c */
+	struct sim_guards *guards;	/* commit/guards.c */
 
 	sim_totals	sum;
 } world;

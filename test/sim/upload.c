@@ -4,6 +4,7 @@
  * last piece: then nothing has happened.
  */
 #include "core/group/group.h"
+#include "sim/commit/guards.h"
 #include "sim/sim.h"
 
 #include <stdlib.h>
@@ -129,6 +130,8 @@ upload_writeset(world *w, sim_host *h, int slot, uint64_t trx, uint16_t flags, m
 		n += locks_choose_unlocked(w, h, keys + 1);
 		in.flags = MG_ENTRY_UNLOCKED;
 	}
+	else if (!bare && flags == 0)
+		in.flags |= guards_submit(w, h, trx, keys, &n);
 	if (trx % 16 != 0)
 		in.flags |= MG_SUBMIT_ORDINARY;
 	mg_keys_normalize(keys, &n);

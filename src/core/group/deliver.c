@@ -331,6 +331,8 @@ deliver_writeset(mg_node *node, mg_entry *e, mg_work *work)
 
 	if (status == MG_OK && own)
 		mg_renew_note_delivered(node, e, ws, result.verdict == MG_VERDICT_PASS);
+	if (result.verdict == MG_VERDICT_PASS)
+		mg_veto_note_passed(node, e, ws, own);
 	if (status == MG_OK && !own && e->draft == 0 && (ws->header.flags & MG_WS_STATEMENT) != 0)
 		mg_shown_drop_ordered(node, mg_peer_of_member(node, e->h.origin), ws->header.trx_id);
 	if (own && e->h.msgno >= node->own_undelivered)

@@ -19,6 +19,8 @@
 #include "core/awaited.h"
 #include "core/duplicate.h"
 #include "core/generation.h"
+#include "core/guard/clocks.h"
+#include "core/guard/veto.h"
 #include "core/kept.h"
 #include "core/line/fetch.h"
 #include "core/line/line.h"
@@ -549,6 +551,9 @@ struct mg_node
 	mg_branches branches;
 	mg_reads	reads;
 	mg_locks	locks;
+	mg_vetoes	vetoes;
+	mg_clocks	clocks;
+	bool		own_leased[MG_PENDING_MAX]; /* by msgno: it was submitted with MG_SUBMIT_LEASED */
 	mg_turns	turns;
 	mg_slow_leader slow_leader;
 	mg_sites	sites;

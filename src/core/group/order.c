@@ -168,7 +168,8 @@ mg_order_pending(mg_node *node)
 			floor = mg_cluster_floor(node);
 		memset(&h, 0, sizeof(h));
 		h.type = MG_ENTRY_WRITESET;
-		h.flags = mg_locks_check_order(node, o->id, p->flags, p->bytes, p->len);
+		h.flags = mg_clocks_check_order(node, o->id, p->flags);
+		h.flags = mg_locks_check_order(node, o->id, h.flags, p->bytes, p->len);
 		h.origin = o->id;
 		h.msgno = p->msgno;
 		stamp(node, &h, floor);

@@ -435,6 +435,8 @@ mg_unorder(mg_node *node, mg_seqno to)
 			p->run = e->run;
 			e->run = NULL;
 			p->flags = e->h.flags;
+			if (node->own_leased[p->msgno & MG_PENDING_MASK])
+				p->flags |= MG_SUBMIT_LEASED;	/* the leader that cleared it may have been paused */
 			p->slot = e->slot;
 			e->payload = NULL;
 			e->len = 0;

@@ -39,6 +39,8 @@ typedef struct session
 	mg_lock_ops backlog;		/* received operations that have had to wait */
 	uint32_t	n_taken;		/* number of those that the table has taken since */
 	bool		known;			/* the table has all its fenced locks */
+	bool		is_unaccounted; /* it may have other locks that the table lacks, and has no veto */
+	uint64_t	synced;			/* the number of its last session with complete claims */
 	int64_t		awaited_until_us;	/* other locks wait this long for its first claims */
 	int64_t		unheard_us;		/* since then it is open although its member is not heard; or 0 */
 
@@ -98,7 +100,11 @@ add_sessions(mg_node *node, bool is_election)
 
 		if (member->role == MG_ROLE_DATA && find_session(node->locks.leader, member->id) == NULL &&
 			(s = find_session(node->locks.leader, 0)) != NULL)
-			*s = (session) {.id = member->id,.renews = is_election,.renews_us = node->now_us};
+			*s = (session) {
+				.id = member->id,.renews = is_election,.renews_us = node->now_us,
+				.is_unaccounted = is_election,
+				.awaited_until_us = node->now_us + node->config.suspect_us
+			};
 	}
 }
 
@@ -152,6 +158,7 @@ static void
 close_session(mg_node *node, session *s, bool keep_fenced)
 {
 	mg_lock_table_drop(node->locks.leader->table, number_of(node, s), keep_fenced, node->ordered);
+	s->is_unaccounted = s->is_unaccounted || s->channel.session != 0;
 	mg_lock_channel_reset(&s->channel, 0);
 	clear_backlog(s);
 	s->unheard_us = 0;
@@ -243,6 +250,8 @@ tend_session(mg_node *node, session *s)
 	{
 		if (node->locks.leader->table != NULL)
 			close_session(node, s, false);
+		if (node->locks.leader->table != NULL && s->is_unaccounted)
+			mg_veto_locks(node, s->id, 0);
 		s->id = 0;
 	}
 }
@@ -391,7 +400,12 @@ send_op(void *arg, int member, const mg_lock_op *op)
 static bool
 take_op(mg_node *node, session *s, const mg_lock_op *op)
 {
-	s->known = s->known || op->type == MG_LOCK_SYNCED;
+	if (op->type == MG_LOCK_SYNCED)
+	{
+		s->known = true;
+		s->is_unaccounted = false;
+		s->synced = s->channel.session;
+	}
 	return mg_lock_table_take(node->locks.leader->table, number_of(node, s), op);
 }
 
@@ -542,6 +556,22 @@ search_graph(mg_node *node)
 	leader->search_us = node->now_us + (int64_t) steps * SEARCH_PAUSE_US;
 }
 
+/*
+ * Vetoes the locks of a member that the table lacks, so that their holders cannot commit.  Returns
+ * false instead while the member may still claim them from a new leader.
+ */
+static bool
+account_for_locks(mg_node *node, session *s)
+{
+	if (!s->is_unaccounted || node->locks.leader->table == NULL)
+		return true;
+	if (s->synced == 0 && node->now_us < s->awaited_until_us && mg_member_is_heard(node, s->id))
+		return false;
+	s->is_unaccounted = false;
+	mg_veto_locks(node, s->id, mg_mix64(node->epoch) + s->synced);
+	return true;
+}
+
 void
 mg_lock_leader_round(mg_node *node, mg_buf *to_self)
 {
@@ -556,6 +586,8 @@ mg_lock_leader_round(mg_node *node, mg_buf *to_self)
 		take_backlog(node, s);
 		if (s->id != 0)
 			tend_session(node, s);
+		if (s->id != 0 && !account_for_locks(node, s))
+			plain_open = false;
 		if (s->id == 0 || s->known)
 			continue;
 		if (s->channel.session != 0 && node->now_us < s->awaited_until_us)
@@ -568,6 +600,7 @@ mg_lock_leader_round(mg_node *node, mg_buf *to_self)
 	}
 	if (leader->table == NULL)
 		return;
+	plain_open = plain_open && !mg_veto_is_pending(node, MG_GUARD_LOCKS);
 	confirm_leadership(node);
 	if (!opens_soon)
 		mg_lock_table_deny_fenced(leader->table);

@@ -43,6 +43,7 @@
 #include "utils/resowner.h"
 
 #include "core/cert.h"
+#include "core/guard/clocks.h"
 #include "core/wire.h"
 #include "core/writeset.h"
 #include "pg/capture/bypass.h"
@@ -90,7 +91,9 @@
 #include "pg/sst/dump.h"
 #include "pg/submit/confirm.h"
 #include "pg/submit/durability.h"
+#include "pg/submit/guard.h"
 #include "pg/submit/handover.h"
+#include "pg/submit/read_index.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/reserved.h"
 #include "pg/submit/retry.h"
@@ -313,7 +316,11 @@ send_writeset(MgSlot *slot, uint64 len, bool is_prepared, bool notifies, MgUntil
 	uint16		flags = 0;
 	uint64		seen;
 	bool		strict;
+	bool		is_leased;
 
+	/* A writeset that ends a reservation cannot be sent again if the leader refuses it. */
+	if (mgrepl_reservation_exists())
+		mgrepl_read_index_verify_lease();
 	mgrepl_handover_wait_for_slot(slot);
 	mgrepl_reservation_require();
 	if (mgrepl_reservation_exists())
@@ -337,6 +344,9 @@ send_writeset(MgSlot *slot, uint64 len, bool is_prepared, bool notifies, MgUntil
 	slot->last_seen = Min(seen, mgrepl_seen_take(MgMyProcno()));
 	mgrepl_names_check();
 	mgrepl_token_check();		/* after last_seen is taken */
+	mgrepl_held_locks_check_explicit();
+	is_leased = mgrepl_guard_lease_is_unverified();
+	mgrepl_guard_check();
 	if (is_prepared)
 		mgrepl_prepared_require_free();
 	slot->trx_id = trx_id;
@@ -349,6 +359,8 @@ send_writeset(MgSlot *slot, uint64 len, bool is_prepared, bool notifies, MgUntil
 	if (!notifies)
 		mgrepl_durability_allow_batch(slot);
 	slot->durability |= mgrepl_unlocked_entry_flag(len, terms.cost_ms != 0);
+	if (is_leased)
+		slot->durability |= MG_SUBMIT_LEASED;
 	if (slot->in_file)
 	{
 		char		path[MAXPGPATH];
@@ -470,7 +482,23 @@ commit_without_writeset(const Commit *commit)
 	mgrepl_reservation_require();
 	if (!commit->reads_are_confirmed)
 		mgrepl_serializable_confirm();
+	mgrepl_held_locks_confirm();
 	reach_step(MG_STEP_NO_WRITESET);
+}
+
+/* Adds the keys of core/guard/veto.h.  A prepared change is enforced by COMMIT PREPARED. */
+static void
+capture_guards(bool is_prepared)
+{
+	if (mgrepl_held_locks_are_explicit())
+		mgrepl_capture_key(mgrepl_guard_key(MG_GUARD_LOCKS));
+	for (mg_guard guard = MG_GUARD_PRIVILEGES; guard < MG_GUARD_COUNT; guard++)
+	{
+		if (mgrepl_guard_is_relied_on(guard))
+			mgrepl_capture_key(mgrepl_guard_key(guard));
+		if (mgrepl_guard_has_change(guard) && !is_prepared)
+			mgrepl_capture_key(mg_guard_enforce_key(guard));
+	}
 }
 
 static void
@@ -490,6 +518,7 @@ close_writeset(Commit *commit)
 	mgrepl_serializable_capture();
 	mgrepl_token_capture();
 	mgrepl_locks_capture(commit->is_prepared);
+	capture_guards(commit->is_prepared);
 	commit->terms = mgrepl_confirm_capture(mgrepl_plain_writeset());
 	commit->notifies = fail_early();
 	commit->len = mgrepl_capture_close();
@@ -527,7 +556,9 @@ submit_writeset(const Commit *commit)
 		mgrepl_bfabort_submitted(false);
 		if ((slot->durability & MG_ENTRY_UNLOCKED) != 0)
 			mgrepl_statement_shift(MG_ON_NEED_FOR_LOCKS);
-		if (slot->verdict == MG_VERDICT_RESERVED)
+		if (mgrepl_handover_doubts_lease(slot))
+			mgrepl_read_index_verify_lease();
+		else if (slot->verdict == MG_VERDICT_RESERVED)
 			mgrepl_reserved_wait_end(slot->against);
 		else if (slot->verdict == MG_VERDICT_CONFLICT)
 			mgrepl_reserved_wait_winner(slot->against);
@@ -589,6 +620,8 @@ precede_wrappers(XactEvent event, void *arg)
 	mgrepl_unguarded_pre_commit();
 	mgrepl_statement_start_hold();
 	check_transaction(&begun);
+	mgrepl_held_locks_confirm();
+	mgrepl_read_index_verify_lease();
 	if (has_writeset())
 	{
 		close_writeset(&begun);

@@ -47,6 +47,7 @@
 #include "pg/shortcut/recent_writes.h"
 #include "pg/sst/own_fit.h"
 #include "pg/submit/direct.h"
+#include "pg/submit/guard.h"
 #include "pg/submit/login.h"
 #include "pg/submit/takeover.h"
 #include "pg/util/guc.h"
@@ -112,6 +113,7 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(mgrepl_database_map_shmem_size());
 	RequestAddinShmemSpace(mgrepl_work_shmem_size());
 	RequestAddinShmemSpace(mgrepl_lock_slots_shmem_size());
+	RequestAddinShmemSpace(mgrepl_guard_shmem_size());
 	RequestAddinShmemSpace(mgrepl_takeover_shmem_size());
 	RequestAddinShmemSpace(mgrepl_analyze_shmem_size());
 	RequestAddinShmemSpace(mgrepl_common_extensions_shmem_size());
@@ -292,6 +294,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_analyze_shmem_init();
 	mgrepl_common_extensions_shmem_init();
 	mgrepl_lock_slots_shmem_init();
+	mgrepl_guard_shmem_init();
 	mgrepl_takeover_shmem_init();
 	mgrepl_keeper_shmem_init();
 	mgrepl_progress_shmem_init();

@@ -26,6 +26,7 @@
 #include "pg/capture/unsent_locks.h"
 #include "pg/catalog/ddl_text.h"
 #include "pg/catalog/ddl_tree.h"
+#include "pg/catalog/ddl_withdraws.h"
 #include "pg/catalog/local_objects.h"
 #include "pg/catalog/unlogged.h"
 #include "pg/commit/prepared.h"
@@ -70,6 +71,7 @@
 #include "pg/nontable/notify.h"
 #include "pg/nontable/sequence.h"
 #include "pg/storage/served_database.h"
+#include "pg/submit/guard.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry.h"
 #include "pg/util/compat.h"
@@ -209,6 +211,17 @@ refreshes_record(const RefreshMatViewStmt *stmt)
 	return OidIsValid(record) && RangeVarGetRelid(stmt->relation, NoLock, true) == record;
 }
 
+static void
+note_withdrawal(const Node *parsetree)
+{
+	if (mgrepl_is_applier || !mgrepl_replicate || !mgrepl_clustered())
+		return;
+	if (mgrepl_ddl_withdraws_privileges(parsetree))
+		mgrepl_guard_note_change(MG_GUARD_PRIVILEGES);
+	if (mgrepl_ddl_withdraws_values(parsetree))
+		mgrepl_guard_note_change(MG_GUARD_SEQUENCES);
+}
+
 void
 mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool read_only_tree,
 						   ProcessUtilityContext context, ParamListInfo params,
@@ -289,6 +302,7 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 		mgrepl_capture_statement(mgrepl_ddl_imported_table((CreateForeignTableStmt *) parsetree, query_string,
 														   pstmt->stmt_location, pstmt->stmt_len));
 	mgrepl_database_keep_worker_slots();
+	note_withdrawal(parsetree);
 	if (mgrepl_ddl_inside.script && !mgrepl_is_applier && context != PROCESS_UTILITY_SUBCOMMAND && mgrepl_ddl_fires_event_triggers(parsetree))
 	{
 		mgrepl_ddl_call_in_script(&call);

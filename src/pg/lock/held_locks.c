@@ -19,6 +19,7 @@
 #include "pg/node/final_error.h"
 #include "pg/node/lock_budget.h"
 #include "pg/node/lock_slots.h"
+#include "pg/submit/read_index.h"
 #include "pg/submit/reservation.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/open_writeset.h"
@@ -66,6 +67,7 @@ static uint32 n_fenced = 0;		/* advisory locks on the stack */
 static uint32 n_escalations = 0;	/* escalations on it */
 static uint32 n_explicit = 0;	/* rows and strong table locks on it ... */
 static uint32 restarts;			/* ... and MgLockShared.restarts before the first */
+static SubTransactionId explicit_by = InvalidSubTransactionId;	/* of the first explicit lock */
 static uint32 ahead_at = 0;		/* locks for rows not reached yet follow this one ... */
 static uint32 ahead_end = 0;	/* ... up to here */
 static bool is_ahead_released = false;
@@ -199,8 +201,8 @@ reserve_stack(int n)
 static void
 push_granted(const Batch *batch, int first, int end)
 {
-	if (!holds_explicit_locks())
-		restarts = pg_atomic_read_u32(&mgrepl_lock_shared->restarts);
+	if (!holds_explicit_locks() && !mgrepl_held_locks_are_explicit())
+		restarts = mgrepl_lock_granted_in;
 	for (int i = first; i < end; i++)
 	{
 		const mg_lock_op *lock = &batch->locks[i];
@@ -711,7 +713,57 @@ mgrepl_holds_all_rows(uint64 table)
 	return needs_no_row_locks(find(keys, (LockName) {table, MG_LOCK_TABLE, 0}));
 }
 
-/* Certification judges a transaction that has written. */
+/* ---- lost locks ---- */
+
+static bool
+has_lost_locks(void)
+{
+	return restarts != pg_atomic_read_u32(&mgrepl_lock_shared->restarts);
+}
+
+static void
+raise_lost_locks(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			 errmsg("could not serialize access: the transaction has lost its locks"),
+			 errdetail("This node has stalled, or has lost contact with the cluster."),
+			 errhint("Retry the transaction."),
+			 mgrepl_errfinal()));
+}
+
+void
+mgrepl_held_locks_note_explicit(void)
+{
+	if (n_held == 0 || mgrepl_held_locks_are_explicit())
+		return;
+	if (!holds_explicit_locks())
+		restarts = mgrepl_lock_granted_in;
+	explicit_by = GetCurrentSubTransactionId();
+}
+
+bool
+mgrepl_held_locks_are_explicit(void)
+{
+	return explicit_by != InvalidSubTransactionId;
+}
+
+void
+mgrepl_held_locks_check_explicit(void)
+{
+	if (mgrepl_held_locks_are_explicit() && has_lost_locks())
+		raise_lost_locks();
+}
+
+void
+mgrepl_held_locks_confirm(void)
+{
+	if (mgrepl_held_locks_are_explicit() &&
+		(mgrepl_read_index_await_vetoes(!mgrepl_sync_wait) != MG_READ_CURRENT || has_lost_locks()))
+		raise_lost_locks();
+}
+
+/* Certification protects the rows that a transaction has written. */
 void
 mgrepl_held_locks_check(void)
 {
@@ -719,13 +771,8 @@ mgrepl_held_locks_check(void)
 	if (!holds_explicit_locks())
 		return;
 	mgrepl_node_require(MG_SERVE_FURTHER_WRITES);
-	if (restarts != pg_atomic_read_u32(&mgrepl_lock_shared->restarts) && !mgrepl_capture_pending())
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("could not serialize access: the transaction has lost its locks"),
-				 errdetail("This node has rejoined the cluster or has stalled."),
-				 errhint("Retry the transaction."),
-				 mgrepl_errfinal()));
+	if (has_lost_locks() && (mgrepl_held_locks_are_explicit() || !mgrepl_capture_pending()))
+		raise_lost_locks();
 }
 
 /* ---- the keys of DDL ---- */
@@ -890,6 +937,8 @@ mgrepl_held_locks_roll_back(SubTransactionId from)
 {
 	uint32		first = n_held;
 
+	if (explicit_by >= from)
+		explicit_by = InvalidSubTransactionId;
 	while (first > 0 && stack[first - 1].by >= from)
 		first--;
 	pop_to(first);
@@ -908,6 +957,7 @@ mgrepl_held_locks_release(void)
 
 	pop_to(0);
 	commit_seqno = 0;
+	explicit_by = InvalidSubTransactionId;
 	if (keys == NULL || hash_get_num_entries(keys) == 0)
 		return;
 

@@ -115,6 +115,20 @@ extern bool mgrepl_holds_all_rows(uint64 table);
 /* Before each query and commit: an error if other nodes may have been granted its locks. */
 extern void mgrepl_held_locks_check(void);
 
+/*
+ * The user has locked a row explicitly, or a table above ACCESS SHARE.  Until that is rolled back,
+ * the transaction must not commit if this node has lost its locks (core/guard/veto.h).
+ */
+extern void mgrepl_held_locks_note_explicit(void);
+extern bool mgrepl_held_locks_are_explicit(void);
+
+/*
+ * These raise that error.  The first is for a writeset that has its last_seen and shares the key of
+ * MG_GUARD_LOCKS.  The second needs no writeset, but a read lease or a round trip.
+ */
+extern void mgrepl_held_locks_check_explicit(void);
+extern void mgrepl_held_locks_confirm(void);
+
 /* A position in the transaction's locks, and the release of the row locks taken since then */
 extern uint32 mgrepl_held_locks_mark(void);
 extern void mgrepl_held_rows_release(uint32 mark);

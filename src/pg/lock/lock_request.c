@@ -35,6 +35,7 @@
 #define LIST_SUBID		3		/* in the tag of a local lock; pg/writeset/ready.c uses 1 and 2 */
 
 int			mgrepl_lock_wait_limit_ms = 0;
+uint32		mgrepl_lock_granted_in = 0;
 uint64		mgrepl_lock_round_trips = 0;
 const LOCALLOCKTAG *mgrepl_lock_provisional = NULL;
 
@@ -247,6 +248,7 @@ claim_if_free(mg_lock_op *lock)
 {
 	bool		is_free;
 
+	mgrepl_lock_granted_in = pg_atomic_read_u32(&mgrepl_lock_shared->restarts);
 	SpinLockAcquire(&slot->mutex);
 	is_free = slot->n < MG_LOCK_SLOT_OPS - MG_LOCK_SLOT_RESERVE &&
 		!mgrepl_lock_meets_strong(lock->table, lock->mode);
@@ -529,7 +531,8 @@ complete(Request *request, bool claims)
 		return true;
 	if (mg_lock_is_fenced(request->locks[0].kind))
 		wait_for_orphans(request);
-	if (!wait_for_commits(request))
+	if (!wait_for_commits(request) ||
+		pg_atomic_read_u32(&mgrepl_lock_shared->restarts) != request->restarts)
 		return false;
 	if (mg_lock_is_fenced(request->locks[0].kind) && !mgrepl_prepared_advisory_wait(request->locks))
 		request->result = MG_LOCK_RESULT_BUSY;
@@ -595,6 +598,7 @@ run_request(Request *request)
 		bool		answered;
 
 		request->restarts = pg_atomic_read_u32(&mgrepl_lock_shared->restarts);
+		mgrepl_lock_granted_in = request->restarts;
 		claims = post(request->locks, request->n, &request->after);
 		if (claims && mgrepl_order_committed() >= request->after)
 			return MG_LOCK_RESULT_GRANTED;

@@ -63,6 +63,9 @@ extern bool mgrepl_lock_meets_strong(uint64 table, mg_lock_mode mode);
 /* Could a row lock in this table have to wait for an escalation? */
 extern bool mgrepl_lock_meets_escalation(uint64 table);
 
+/* MgLockShared.restarts before this session's last lock was granted */
+extern uint32 mgrepl_lock_granted_in;
+
 /* Counts the requests that this session has sent to the leader. */
 extern uint64 mgrepl_lock_round_trips;
 

@@ -54,6 +54,7 @@
 #include "pg/catalog/ddl_reach.h"
 #include "pg/conflict/beside_prepared.h"
 #include "pg/lock/cluster_locks.h"
+#include "pg/lock/held_locks.h"
 #include "pg/lock/locks.h"
 #include "pg/lock/row_locks.h"
 #include "pg/node/shmem.h"
@@ -270,6 +271,7 @@ note_row(Relation rel, const ItemPointerData *tid, mg_key_strength strength)
 	MgLockedTable *table = table_entry(RelationGetRelid(rel), rel->rd_rel->relfilenode);
 	MgLockedRow row = {*tid, strength, GetCurrentSubTransactionId()};
 
+	mgrepl_held_locks_note_explicit();
 	mgrepl_unsent_row_sent(rel, &row.tid, tuple_modes[strength]);
 	if (!make_room(table))
 		return;
@@ -375,6 +377,8 @@ mgrepl_locks_note_tables(const LockStmt *stmt)
 {
 	ListCell   *cell;
 
+	if (stmt->mode > AccessShareLock)
+		mgrepl_held_locks_note_explicit();
 	if (stmt->mode < ShareUpdateExclusiveLock)
 		return;
 	foreach(cell, mgrepl_ddl_locked_tables(stmt->mode))

@@ -57,7 +57,9 @@
 #include "pg/shortcut/unlocked.h"
 #include "pg/storage/served_database.h"
 #include "pg/submit/durability.h"
+#include "pg/submit/guard.h"
 #include "pg/submit/login.h"
+#include "pg/submit/read_index.h"
 #include "pg/submit/retry.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/util/clock.h"
@@ -330,6 +332,8 @@ draw_from_cluster(Drawn *seq, Relation rel)
 	mgrepl_login_require();
 	if (draw.needs_order)
 		mgrepl_sync_wait_for_sequence();
+	else if (!mgrepl_is_transparent() || IsolationUsesXactSnapshot())
+		mgrepl_guard_rely(MG_GUARD_SEQUENCES);
 	if (!mgrepl_sequence_reuse(seq->relid, rel->rd_rel->relfilenode, &draw))
 	{
 		draw.began_us = mgrepl_now_us();
@@ -461,11 +465,13 @@ set_sequence(Oid relid, int64 value, bool called)
 	PreventCommandIfReadOnly("setval()");
 	PreventCommandIfParallelMode("setval()");
 	require_in_bounds(rel, value);
+	mgrepl_read_index_verify_lease();	/* no rollback would undo the value */
 	forward = how_forward(seq, value, called);
 	if (forward != 0)
 		mgrepl_sequence_settle(relid);	/* the rest of this node's own block is not in the way */
 	(void) mgrepl_sequence_ask(relid, MG_ASK_SET, value, (called ? MG_SET_CALLED : 0) | forward);
 	mgrepl_durability_await_committed();
+	mgrepl_guard_await_enforced(MG_GUARD_SEQUENCES);
 	seq->drew = InvalidLocalTransactionId;
 	relation_close(rel, NoLock);
 	if (called)

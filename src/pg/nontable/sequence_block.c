@@ -51,6 +51,7 @@
 #include "utils/timestamp.h"
 
 #include "core/buf.h"
+#include "core/guard/veto.h"
 #include "pg/condition/store.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/node/error.h"
@@ -1430,6 +1431,8 @@ prepare(MgMessage *message)
 	message->body = body.data;
 	message->len = (uint32) body.len;
 	message->n_keys = keys_of(now.asked.relid, MG_KEY_NO_KEY_UPDATE, message->keys);
+	if (now.asked.ask == MG_ASK_SET && (now.asked.set_how & MG_SET_AS_HERE) == 0)
+		message->keys[message->n_keys++] = mg_guard_enforce_key(MG_GUARD_SEQUENCES);
 	return true;
 }
 

@@ -13,6 +13,7 @@
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/durability.h"
+#include "pg/submit/guard.h"
 #include "pg/submit/handover.h"
 #include "pg/submit/read_index.h"
 #include "pg/submit/wait.h"
@@ -149,6 +150,7 @@ mgrepl_durability_xact_end(bool is_commit)
 	if (is_commit)
 		mgrepl_durability_announce();
 	unannounced = 0;
+	mgrepl_guard_xact_end(is_commit);
 	if (seqno == 0)
 		return;
 	awaited_seqno = 0;

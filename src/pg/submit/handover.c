@@ -23,6 +23,7 @@
 #include "tcop/tcopprot.h"
 #include "utils/memutils.h"
 
+#include "core/guard/clocks.h"
 #include "core/wire.h"
 #include "pg/condition/gate.h"
 #include "pg/condition/store.h"
@@ -406,6 +407,13 @@ mgrepl_handover_submit(MgSlot *slot, const MgFate *decides)
 	mgrepl_bfabort_submitted(decides != NULL);
 }
 
+bool
+mgrepl_handover_doubts_lease(const MgSlot *slot)
+{
+	return (slot->durability & MG_SUBMIT_LEASED) != 0 && slot->verdict == MG_VERDICT_CONFLICT &&
+		slot->against == 0;
+}
+
 /*
  * A writer shares the keys of its tables, which DDL takes even if its locks admit writers.  The key
  * is unknown for some large or confirmed writesets.
@@ -417,6 +425,8 @@ loss_returns(const MgSlot *slot, MgOnLoss on_loss)
 
 	if (slot->verdict == MG_VERDICT_RESERVED)
 		return on_loss != MG_LOSS_RAISES;
+	if (mgrepl_handover_doubts_lease(slot))
+		return true;
 	if (slot->verdict == MG_VERDICT_CONFLICT && on_loss == MG_OVERTAKEN_RETURNS)
 		return slot->against != 0 && (key == 0 || mg_key_get_strength(key) == MG_KEY_KEY_SHARE);
 	return on_loss == MG_LOSS_RETURNS;

@@ -62,6 +62,9 @@ extern void mgrepl_handover_submit(MgSlot *slot, const MgFate *decides);
  */
 extern uint64 mgrepl_handover_wait(MgSlot *slot, MgUntil until, MgOnLoss on_loss);
 
+/* Has the leader refused a writeset with MG_SUBMIT_LEASED?  The function above then returns 0. */
+extern bool mgrepl_handover_doubts_lease(const MgSlot *slot);
+
 /*
  * The session does not go on with what it has handed over.  Its locks go after
  * this.  NULL if that is not possible (any longer): the state says what is.

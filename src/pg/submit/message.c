@@ -13,6 +13,7 @@
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
 #include "pg/submit/durability.h"
+#include "pg/submit/guard.h"
 #include "pg/submit/handover.h"
 #include "pg/submit/message.h"
 #include "pg/submit/reservation.h"
@@ -22,6 +23,13 @@
 #include "pg/writeset/ready.h"
 
 static const MgFate ends = {"ended", "The transaction is prepared; the cluster may still finish it."};
+
+/* The statements of a prepared transaction are not known here, so any may be a REVOKE. */
+static bool
+ends_prepared_ddl(const MgMessage *message)
+{
+	return message->type == MG_EVENT_PREPARED && message->defines;
+}
 
 /* The writeset of a message, made in the slot itself.  False: there is nothing to send. */
 static bool
@@ -37,6 +45,11 @@ message_writeset(MgSlot *slot, MgMessage *message)
 	{
 		mgrepl_seen_forget(MgMyProcno());
 		return false;
+	}
+	if (ends_prepared_ddl(message))
+	{
+		message->keys[message->n_keys++] = mg_guard_enforce_key(MG_GUARD_PRIVILEGES);
+		message->keys[message->n_keys++] = mg_guard_enforce_key(MG_GUARD_SEQUENCES);
 	}
 	h.database = message->n_keys > 0 ? mgrepl_database_number() : 0;	/* without keys, it needs no database */
 	MG_ASSERT(message->n_keys + (h.database != 0) <= MG_MESSAGE_KEYS_MAX);
@@ -114,6 +127,11 @@ mgrepl_commit_message(MgMessage *message)
 	{
 		(void) mgrepl_handover_give_up(slot);
 		mgrepl_durability_wait_for_applier(seqno);
+		if (ends_prepared_ddl(message))
+		{
+			mgrepl_guard_note_change(MG_GUARD_PRIVILEGES);
+			mgrepl_guard_note_change(MG_GUARD_SEQUENCES);
+		}
 	}
 	else if (by_applier)
 		mgrepl_bfabort_submitted(false);

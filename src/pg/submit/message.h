@@ -10,7 +10,7 @@
 #include "core/writeset.h"
 #include "pg/submit/handover.h"
 
-#define MG_MESSAGE_KEYS_MAX	6
+#define MG_MESSAGE_KEYS_MAX	8
 
 /* A writeset of one event that is no transaction's. */
 typedef struct MgMessage

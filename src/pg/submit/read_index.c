@@ -10,6 +10,7 @@
 #include "pg/condition/gate.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
+#include "pg/submit/guard.h"
 #include "pg/submit/handover.h"
 #include "pg/submit/read_index.h"
 #include "pg/submit/wait.h"
@@ -17,7 +18,12 @@
 #include "pg/writeset/ready.h"
 
 #define CHECK_MS		20		/* nobody wakes a reader for a change of the node's state */
+#define DELIVERY_MS		1		/* nor for a delivery that is not committed yet */
 #define ASK_AGAIN_US	100000
+#define RECENT_US		(MG_ENFORCE_US / 2)
+
+/* When this session has requested the last read index that its node has reached, or 0 */
+static int64 reached_us = 0;
 
 static uint64
 take_ticket(bool may_lease)
@@ -36,9 +42,8 @@ uint64
 mgrepl_read_index_of_lease(void)
 {
 	MgReads    *shared = &mgrepl_shared->reads;
-	uint64		until = pg_atomic_read_u64(&shared->lease_until);
 
-	if ((int64) until <= mg_clock_monotonic_us())
+	if (!mgrepl_guard_use_lease(&shared->lease_until))
 		return MG_NO_INDEX;
 	if (pg_atomic_read_u32(&shared->wants_lease) == 0)
 		pg_atomic_write_u32(&shared->wants_lease, 1);
@@ -86,12 +91,13 @@ is_over(int limit_ms, int64 waited_us, bool has_index)
 		waited_us >= failover_ms() * INT64CONST(1000);
 }
 
-MgReadResult
-mgrepl_read_index_wait_for(uint64 index, bool may_lease, int limit_ms)
+/* Waits until the index is committed here, or with "only_delivered" until it is delivered. */
+static MgReadResult
+wait_for_index(uint64 index, bool may_lease, int limit_ms, bool only_delivered)
 {
-	uint64		ticket = index == MG_NO_INDEX ? take_ticket(may_lease) : 0;
 	int64		start_us = mg_clock_monotonic_us();
 	int64		asked_us = start_us;
+	uint64		ticket = index == MG_NO_INDEX ? take_ticket(may_lease) : 0;
 
 	for (;;)
 	{
@@ -103,8 +109,11 @@ mgrepl_read_index_wait_for(uint64 index, bool may_lease, int limit_ms)
 			index = Min(index, answer);
 			ticket = 0;
 		}
-		if (mgrepl_order_committed() >= index)
+		if ((only_delivered ? mgrepl_order_published() : mgrepl_order_committed()) >= index)
+		{
+			reached_us = start_us;
 			return MG_READ_CURRENT;
+		}
 		if (!mgrepl_session_may(MG_SERVE_CURRENT_READS))
 			return MG_READ_CLOSED;
 		if (is_over(limit_ms, now_us - start_us, index != MG_NO_INDEX))
@@ -117,9 +126,55 @@ mgrepl_read_index_wait_for(uint64 index, bool may_lease, int limit_ms)
 			asked_us = now_us;
 		}
 		(void) mgrepl_wait(index == MG_NO_INDEX ? MG_REACHED_TICKET : MG_REACHED_COMMITTED_HERE,
-						   index == MG_NO_INDEX ? ticket : index, mgrepl_deadline(CHECK_MS),
+						   index == MG_NO_INDEX ? ticket : index,
+						   mgrepl_deadline(only_delivered ? DELIVERY_MS : CHECK_MS),
 						   MG_WAIT_CATCH_UP, MG_WAIT_ONCE | MG_WAIT_YIELDS);
 	}
+}
+
+MgReadResult
+mgrepl_read_index_wait_for(uint64 index, bool may_lease, int limit_ms)
+{
+	return wait_for_index(index, may_lease, limit_ms, false);
+}
+
+MgReadResult
+mgrepl_read_index_await_vetoes(bool may_lease)
+{
+	uint64		index = may_lease ? mgrepl_read_index_of_lease() : MG_NO_INDEX;
+
+	return wait_for_index(index, may_lease, MG_READ_UNTIL_STALLED, true);
+}
+
+/* A lease is requested MG_LEASE_MAX_US before its end at most. */
+bool
+mgrepl_read_index_is_recent(void)
+{
+	int64		now_us = mg_clock_monotonic_us();
+	int64		until_us = (int64) pg_atomic_read_u64(&mgrepl_shared->reads.lease_until);
+
+	return now_us < reached_us + RECENT_US || now_us < until_us + MG_ENFORCE_US - MG_GRANT_MAX_US;
+}
+
+/* Each request causes a comparison, but a slow one may prove nothing. */
+void
+mgrepl_read_index_verify_lease(void)
+{
+	int64		deadline_us = mgrepl_deadline(failover_ms());
+
+	while (mgrepl_guard_lease_is_unverified())
+	{
+		uint64		ticket = take_ticket(false);
+		int			flags = MG_WAIT_YIELDS | MG_WAIT_NEEDS_WRITES;
+
+		if (mgrepl_deadline_passed(deadline_us))
+			mgrepl_guard_raise_lease();
+		(void) mgrepl_wait(MG_REACHED_TICKET, ticket, mgrepl_deadline(CHECK_MS), MG_WAIT_CATCH_UP,
+						   flags);
+		if (mgrepl_guard_lease_is_unverified())
+			mgrepl_wait_latch(mgrepl_deadline(DELIVERY_MS), MG_WAIT_CATCH_UP, flags);
+	}
+	mgrepl_guard_check();
 }
 
 MgReadResult

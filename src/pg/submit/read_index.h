@@ -44,6 +44,21 @@ extern MgReadResult mgrepl_read_index_wait(bool may_lease, int limit_ms);
 extern MgReadResult mgrepl_read_index_wait_for(uint64 index, bool may_lease, int limit_ms);
 
 /*
+ * Waits until this node knows of all vetoes that have taken effect (core/guard/veto.h).  It does
+ * not wait for appliers.  The limit is MG_READ_UNTIL_STALLED.
+ */
+extern MgReadResult mgrepl_read_index_await_vetoes(bool may_lease);
+
+/*
+ * Has this node been in contact with the cluster so recently that no REVOKE or setval() can have
+ * stopped waiting for it since?
+ */
+extern bool mgrepl_read_index_is_recent(void);
+
+/* Waits until the transaction's reads under a lease are verified.  Then as mgrepl_guard_check(). */
+extern void mgrepl_read_index_verify_lease(void);
+
+/*
  * Call after a local commit, before the client is told.  Waits until all lease holders know of
  * "seqno", for at most MG_GRANT_MAX_US.  Ignores interrupts and cannot fail.
  */

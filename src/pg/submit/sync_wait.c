@@ -41,6 +41,7 @@
 #include "pg/patch/snapshots.h"
 #include "pg/patch/statement_start.h"
 #include "pg/shortcut/state.h"
+#include "pg/submit/guard.h"
 #include "pg/submit/login.h"
 #include "pg/submit/read_index.h"
 #include "pg/submit/sync_wait.h"
@@ -333,12 +334,37 @@ mgrepl_sync_wait_install(bool (*shortcut) (bool is_utility), void (*after_wait) 
 	follows_wait = after_wait;
 }
 
+/*
+ * A statement that keeps an earlier snapshot still needs current privileges and sequences.  Their
+ * changes wait for this node, or leave a veto, so the statement waits only after a veto.
+ */
+static void
+await_vetoes(void)
+{
+	uint64		veto;
+
+	if (mgrepl_dirty_reads || !mgrepl_in_database() || !mgrepl_clustered() ||
+		!mgrepl_sync_wait_is_possible())
+		return;
+	if (!mgrepl_read_index_is_recent() && mgrepl_read_index_await_vetoes(false) == MG_READ_BEHIND)
+		mgrepl_raise_behind();
+	veto = mgrepl_guard_last_veto();
+	if (mgrepl_order_committed() < veto && mgrepl_sync_wait_for_seqno(veto))
+		AcceptInvalidationMessages();
+}
+
 static void
 begin_statement(bool is_utility)
 {
 	announced_at = GetCurrentStatementStartTimestamp();
-	if (!mgrepl_is_transparent() || (IsolationUsesXactSnapshot() && mgrepl_statement_has_read()))
+	if (!mgrepl_is_transparent())
 		return;
+	if (IsolationUsesXactSnapshot() && mgrepl_statement_has_read())
+	{
+		await_vetoes();
+		mgrepl_guard_rely(MG_GUARD_PRIVILEGES);
+		return;
+	}
 
 	/* A shortcut would leave a pending login unchecked. */
 	if (mgrepl_login_check() && replaces_wait(is_utility))
@@ -386,6 +412,8 @@ begin_reading(QueryDesc *missed)
 {
 	bool		is_late = mgrepl_statement_has_read();
 
+	if (!mgrepl_is_transparent() || mgrepl_dirty_reads)
+		mgrepl_guard_rely(MG_GUARD_PRIVILEGES);
 	if (in_command)
 		mgrepl_statement_shift(MG_ON_READ);
 	if (in_command ||
