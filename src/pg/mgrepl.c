@@ -35,6 +35,7 @@
 #include "pg/followers/slot_functions.h"
 #include "pg/followers/subscriber.h"
 #include "pg/groups/groups.h"
+#include "pg/groups/reads/statement.h"
 #include "pg/groups/schema/pause.h"
 #include "pg/hooks/heap.h"
 #include "pg/hooks/hooks.h"
@@ -132,6 +133,7 @@ _PG_init(void)
 	mgrepl_budget_define();
 	mgrepl_map_define();
 	mgrepl_barrier_install();
+	mgrepl_group_reads_install();
 	mgrepl_checkpoint_define();
 	mgrepl_pause_define();
 	mgrepl_served_define();

@@ -1,6 +1,7 @@
 # test/bench/groups.pl - CPU time and data of each node, with and without node groups.
 #
-# bench.pl calls it, if BENCH_FILTER matches "groups", "groups bulk", "groups move" or "routing".
+# bench.pl calls it, if BENCH_FILTER matches "groups", "groups bulk", "groups move", "groups reads"
+# or "routing".
 #
 # All servers share one machine, so
 # throughput says nothing about sharding.  Instead, each layout gets the same transactions at the
@@ -20,7 +21,7 @@ my $nodes     = $ENV{BENCH_GROUP_NODES} || 3;
 my $customers = ($ENV{BENCH_ROWS} || 40_000) / 2;
 my $clients   = 8;
 my $warm_up_s = 1.5;
-my %target    = (cpu => 0.45, data => 0.3, routing => 0.8);
+my %target    = (cpu => 0.45, data => 0.3, routing => 0.8, reads => 0.8);
 
 sub lines_of
 {
@@ -324,6 +325,58 @@ SQL
 	return;
 }
 
+# Runs pgbench scripts side by side, each with its number of clients.  Returns their rates.
+sub rates_of
+{
+	my ($front, @loads) = @_;
+	my @running = map { [ load_begin([ '-M', 'prepared', '-f', "'$_->[0]'" ], $_->[1], $front, $seconds) ] } @loads;
+	my @results = map { [ load_end(@$_) ] } @running;
+
+	die "transactions have failed beside reads\n" if grep { $_->[3] } @results;
+	return map { $_->[1] } @results;
+}
+
+# Transfers across two groups at full speed, beside a client that continuously reads both groups.
+# All share the machine, so the reference has the same reader without consistent reads.
+sub measure_reads
+{
+	my ($work) = @_;
+	my @clusters = (groups_cluster('readsquery'), map { make_group("reads$_") } 1, 2);
+	my $layout   = make_layout($work, @clusters);
+	my $writers  = [ transfer_script("$work/reads-transfer.sql", map { customer_in($_) } @{ $layout->{groups} }), $clients ];
+	my $keys     = join ', ', map { query($_->[0], 'SELECT min(customer) FROM account') } @{ $layout->{groups} };
+
+	for my $isolation ('READ COMMITTED', 'REPEATABLE READ')
+	{
+		my %reader = map { $_ => [ "$work/reads-$_-" . ($isolation =~ tr/ /-/r) . '.sql', 1 ] } qw(on off);
+		my @results;
+
+		append($reader{$_}[0], "BEGIN ISOLATION LEVEL $isolation;\nSET LOCAL mgrepl.consistent_group_reads = $_;\n"
+			  . "SELECT sum(balance) FROM account WHERE customer IN ($keys);\nCOMMIT;\n") for keys %reader;
+		for (1 .. $rounds)
+		{
+			my %rates = map { $_ => [ rates_of($layout->{front}, $writers, $reader{$_} // ()) ] } shuffle qw(on off none);
+
+			push @results, { ratio => $rates{on}[0] / $rates{off}[0], tps => $rates{on}[0], reads => $rates{on}[1],
+				reference_tps => $rates{off}[0], reference_reads => $rates{off}[1], alone_tps => $rates{none}[0] };
+		}
+		@results = sort { $a->{ratio} <=> $b->{ratio} } @results;
+		my $median = $results[ $#results / 2 ];
+
+		print json(
+			figure     => 'groups_reads',
+			isolation  => $isolation,
+			ratio      => sprintf('%.2f', $median->{ratio}),
+			ratio_low  => sprintf('%.2f', $results[0]{ratio}),
+			ratio_high => sprintf('%.2f', $results[-1]{ratio}),
+			(map { $_ => sprintf '%.0f', $median->{$_} } qw(tps reads reference_tps reference_reads alone_tps)),
+			target => "ratio >= $target{reads}",
+			met    => $median->{ratio} >= $target{reads} ? 'yes' : 'no');
+	}
+	stop(reverse @$_) for @clusters;
+	return;
+}
+
 # Moves a shard of BENCH_MB megabytes with its indexes, while clients update it and another shard.
 sub measure_move
 {
@@ -374,6 +427,7 @@ sub measure_groups
 	measure_bulk($work) if 'groups bulk' =~ ($ENV{BENCH_FILTER} || '.');
 	measure_routing($work) if 'routing' =~ ($ENV{BENCH_FILTER} || '.');
 	measure_move($work) if 'groups move' =~ ($ENV{BENCH_FILTER} || '.');
+	measure_reads($work) if 'groups reads' =~ ($ENV{BENCH_FILTER} || '.');
 	return if 'groups' !~ ($ENV{BENCH_FILTER} || '.');
 	my ($whole, $query) = map { groups_cluster($_) } qw(unsharded query);
 	my @groups = map { make_group("group$_") } 1 .. 4;

@@ -27,7 +27,7 @@ use MgCluster;
 use Test::More;
 
 # Background work of a query cluster goes on while a test stops or cuts off a node.
-MgLogs::expect(qr/could not list sessions on node/, qr/may not be visible yet in node group/);
+MgLogs::expect(qr/could not list sessions on node/);
 
 our $role     = 'shards';
 our $password = 'secret-of-the-groups';

@@ -19,7 +19,8 @@ our $shards = 4;
 
 my ($accounts, $balance) = (200, 1000);
 my $total = $accounts * $balance;
-my @kinds = qw(inside across repeatable sum);
+my @transfers = qw(inside across repeatable);
+my @kinds = (@transfers, qw(sum statement));
 my $repeatable = 'BEGIN ISOLATION LEVEL REPEATABLE READ';
 my $loads = 0;
 
@@ -81,8 +82,18 @@ sub _sum
 		SELECT current_setting('ledger.even')::int + current_setting('ledger.odd')::int");
 }
 
+# One statement at READ COMMITTED compares both tables.  Its result begins with the query node's
+# release, because 1.7 could show a part of a transaction to it.
+sub _statement
+{
+	return ('', "SELECT set_config('ledger.release', value, false) FROM mgrepl.status WHERE name = 'version';
+		SELECT concat_ws(' ', current_setting('ledger.release'), sum(n), count(*) FILTER (WHERE n <> $balance))
+		FROM (SELECT id, sum(balance) AS n FROM (SELECT id, balance FROM account
+			UNION ALL SELECT account, - amount FROM entry) x GROUP BY id) y");
+}
+
 # Starts clients that transfer inside a group, across groups, and across groups at REPEATABLE READ,
-# and one that reads the total.  They are spread over the query nodes.
+# and two that read the total.  They are spread over the query nodes.
 sub start
 {
 	my ($class, $q) = @_;
@@ -101,6 +112,7 @@ sub start
 	$start->(across => 'BEGIN', sub { (shuffle @lists)[ 0, 1 ] }) for 1, 2;
 	$start->(repeatable => $repeatable, sub { (shuffle @lists)[ 0, 1 ] });
 	$self->{bank}->start(sum => 0.5, \&_sum);
+	$self->{bank}->start(statement => 0.5, \&_statement);
 	$self->goes_on;
 	return $self;
 }
@@ -121,7 +133,6 @@ sub audit
 {
 	my ($self, $title) = @_;
 	my ($q, $bank) = @$self{qw(q bank)};
-	my @transfers = grep { $_ ne 'sum' } @kinds;
 
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	$self->stop;
@@ -131,12 +142,15 @@ sub audit
 	my @acknowledged = map { $_->{label} } map { $bank->succeeded($_) } @transfers;
 	my @refused = map { $_->{label} } grep { $_->{state} !~ $unknown } map { $bank->failed($_) } @transfers;
 	my @sums = map { $_->{text} } $bank->succeeded('sum');
+	my @statements = map { $_->{text} =~ /^(?!1\.7 )\S+ (.*)/ } $bank->succeeded('statement');
 	my %is_whole = split /[|\n]/, $q->sql(1, "$repeatable;
 		SELECT transfer, count(*) = 2 AND sum(amount) = 0 FROM entry GROUP BY transfer");
 
 	is($q->sql(1, "$repeatable; SELECT count(*), sum(balance) FROM account"),
 		"$accounts|$total", "$title: the total is exact");
 	is(join(' ', grep { $_ ne $total } @sums), '', "$title: so were " . @sums . ' totals under load');
+	is(join(', ', grep { $_ ne "$total 0" } @statements),
+		'', "$title: " . @statements . ' statements at READ COMMITTED saw whole transfers');
 	is(join(' ', grep { !$is_whole{$_} } @acknowledged),
 		'', "$title: none of " . @acknowledged . ' acknowledged transfers is lost');
 	is(join(' ', grep { $is_whole{$_} } @refused), '', "$title: no refused transfer took effect");

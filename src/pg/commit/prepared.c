@@ -47,6 +47,7 @@
 #include "utils/snapmgr.h"
 
 #include "core/buf.h"
+#include "pg/commit/group_commits.h"
 #include "pg/commit/prepare_setting.h"
 #include "pg/commit/prepared.h"
 #include "pg/commit/prepared_room.h"
@@ -415,7 +416,10 @@ mgrepl_prepared_at_turn(void)
 {
 	if (noted.kind != KIND_COMMIT && noted.kind != KIND_ROLLBACK)
 		return false;
+	if (noted.kind == KIND_COMMIT)
+		mgrepl_group_commits_note(noted.name);
 	FinishPreparedTransaction(noted.name, noted.kind == KIND_COMMIT);
+	mgrepl_group_commits_wake();
 	return true;
 }
 

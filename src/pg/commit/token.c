@@ -59,14 +59,15 @@ PG_FUNCTION_INFO_V1(mgrepl_commit_status);
 PG_FUNCTION_INFO_V1(mgrepl_token_seqno);
 PG_FUNCTION_INFO_V1(mgrepl_token_prune);
 
-/* A token is this prefix and, in hexadecimal: issuer_of(), u64 seqno, id, u32 CRC of these. */
-#define TOKEN_PREFIX	"mgc1:"
+/* A token is its prefix and, in hexadecimal: issuer_of(), u64 seqno, id, u32 CRC of these. */
 #define AT_SEQNO		sizeof(mg_uuid)
 #define AT_ID			(AT_SEQNO + sizeof(uint64))
 #define AT_CRC			(AT_ID + sizeof(mg_uuid))
 #define TOKEN_BYTES		(AT_CRC + sizeof(uint32))
-#define PREFIX_CHARS	(sizeof(TOKEN_PREFIX) - 1)
-#define TOKEN_CHARS		(PREFIX_CHARS + 2 * TOKEN_BYTES)
+#define PREFIX_CHARS	(sizeof(MG_TOKEN_PREFIX) - 1)
+
+StaticAssertDecl(MG_TOKEN_CHARS == PREFIX_CHARS + 2 * TOKEN_BYTES, "wrong length of a token");
+StaticAssertDecl(MG_TOKEN_ISSUER_CHARS == PREFIX_CHARS + 2 * AT_SEQNO, "wrong length of an issuer");
 
 #define KEY_SEED		UINT64CONST(0x6d677265706c746b)
 
@@ -153,7 +154,7 @@ static text *
 format_token(const MgToken *token)
 {
 	uint8		bytes[TOKEN_BYTES];
-	char		chars[TOKEN_CHARS + 1] = TOKEN_PREFIX;
+	char		chars[MG_TOKEN_CHARS + 1] = MG_TOKEN_PREFIX;
 	mg_uuid		issuer = issuer_of(token->cluster);
 
 	memcpy(bytes, &issuer, sizeof(mg_uuid));
@@ -170,7 +171,7 @@ parse_token(const char *chars, MgToken *token)
 {
 	uint8		bytes[TOKEN_BYTES];
 
-	if (strlen(chars) != TOKEN_CHARS || strncmp(chars, TOKEN_PREFIX, PREFIX_CHARS) != 0 ||
+	if (strlen(chars) != MG_TOKEN_CHARS || strncmp(chars, MG_TOKEN_PREFIX, PREFIX_CHARS) != 0 ||
 		strspn(chars + PREFIX_CHARS, "0123456789abcdefABCDEF") != 2 * TOKEN_BYTES)
 		return false;
 	(void) hex_decode(chars + PREFIX_CHARS, 2 * TOKEN_BYTES, (char *) bytes);
@@ -513,15 +514,19 @@ mgrepl_commit_status(PG_FUNCTION_ARGS)
 	PG_RETURN_TEXT_P(cstring_to_text(status_of(&token)));
 }
 
-bool
-mgrepl_token_is_committed(const char *chars)
+MgTokenRow
+mgrepl_token_find(const char *chars, Snapshot snapshot)
 {
+	mg_uuid		cluster = this_cluster();
 	MgToken		token;
 
-	if (!parse_token(chars, &token))
-		return false;
-	token.cluster = this_cluster();
-	return mgrepl_token_table_find(&token, GetLatestSnapshot()) == MG_TOKEN_PRESENT;
+	if (!parse_token(chars, &token) || memcmp(&token.cluster, &cluster, sizeof(cluster)) != 0)
+		return MG_TOKEN_EXPIRED;
+
+	/* A parallel operation cannot take a snapshot. */
+	if (snapshot == NULL)
+		snapshot = IsInParallelMode() ? GetActiveSnapshot() : GetLatestSnapshot();
+	return mgrepl_token_table_find(&token, snapshot);
 }
 
 /* ---- retention ---- */

@@ -15,6 +15,12 @@
 #include "fmgr.h"
 
 #include "core/buf.h"
+#include "pg/commit/token_table.h"
+
+/* A token's text has a fixed length.  Its first characters identify the issuing database. */
+#define MG_TOKEN_PREFIX			"mgc1:"
+#define MG_TOKEN_CHARS			93
+#define MG_TOKEN_ISSUER_CHARS	37
 
 /* In a database with this foreign-data wrapper, only the resolver of node groups prunes tokens. */
 #define MG_GROUPS_FDW	"mgrepl_groups"
@@ -27,8 +33,11 @@ extern void mgrepl_token_shmem_init(void);
 /* Returns true if the current transaction, or an earlier attempt at its statement, has a token. */
 extern bool mgrepl_token_is_taken(void);
 
-/* Returns true if the text is a token whose commit is visible on this node now.  Sets no fence. */
-extern bool mgrepl_token_is_committed(const char *chars);
+/*
+ * Looks for a token's commit in a snapshot, or in the latest one for NULL.  A text that this
+ * database has not issued counts as expired.  Sets no fence.
+ */
+extern MgTokenRow mgrepl_token_find(const char *chars, Snapshot snapshot);
 
 /*
  * At COMMIT: adds the token's row and key to the writeset, if there is a token.  Call it after

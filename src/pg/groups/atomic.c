@@ -273,10 +273,11 @@ after_commit(void)
 	{
 		Part	   *part = lfirst(cell);
 
+		/* The client needs no warning, because readers of the group wait for the resolver. */
 		if (!part->is_finished)
-			ereport(WARNING,
-					(errmsg("the transaction is committed, but may not be visible yet in node "
-							"group \"%s\"", NameStr(part->remote->group)),
+			ereport(LOG_SERVER_ONLY,
+					(errmsg("mgrepl: committed transaction \"%s\" is still prepared in node group "
+							"\"%s\"", part->gid, NameStr(part->remote->group)),
 					 errdetail("It will be completed when the group is available.")));
 		part->is_finished = true;
 		MgForgetTimeOut();

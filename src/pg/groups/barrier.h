@@ -1,29 +1,24 @@
 /*
- * pg/groups/barrier.h - REPEATABLE READ snapshots and marks that contain whole transactions.
+ * pg/groups/barrier.h - stops decisions, so that marks contain whole transactions.
  *
- * Both briefly stop all commits with a token in this database, on every query node.
+ * The barrier stops all commits with a token in this database, on every query node.  Snapshots use
+ * it only as a last resort (pg/groups/reads/agree.h).
  */
 #ifndef MGREPL_GROUPS_BARRIER_H
 #define MGREPL_GROUPS_BARRIER_H
 
 #include "postgres.h"
 
-#include "nodes/nodes.h"
 #include "nodes/pg_list.h"
 
-/* Defines the setting, and extends mgrepl.mark() to the groups. */
+/* Extends mgrepl.mark() to the groups. */
 extern void mgrepl_barrier_install(void);
 
 /*
- * Call these before a statement reads anything.  The first call of a REPEATABLE READ transaction
- * takes a snapshot in each cluster.  A failure other than a cancel is not raised here, because the
- * transaction may never need the group.
+ * Stops the commits until the (sub)transaction ends.  Takes two locks, each within wait_ms.  The
+ * caller must catch up at the end, which fails if a commit has passed the barrier.
  */
-extern void mgrepl_barrier_before_query(void);
-extern void mgrepl_barrier_before_utility(const Node *statement);
-
-/* Call before a shard is read or written.  Raises that failure. */
-extern void mgrepl_barrier_check(Oid server);
+extern void mgrepl_barrier_stop_decisions(int wait_ms);
 
 /*
  * Stops the commits until the transaction ends, and sets a mark in all groups at once.  The caller

@@ -26,6 +26,7 @@
 #include "pg/util/waits.h"
 
 #define PAUSE_MS		200
+#define DOUBTFUL_MS		500
 #define DOWN_US			(10 * USECS_PER_SEC)
 
 /* Members are tried in this order. */
@@ -275,6 +276,29 @@ try_members(MgRemote *remote, MgGroupHealth *health, Rank worst, int64 limit_ms)
 	return false;
 }
 
+static bool
+can_keep_connection(MgRemote *remote)
+{
+	return PQtransactionStatus(remote->conn) == PQTRANS_IDLE && remote->is_verified &&
+		mgrepl_remote_is_alive(remote) && !must_leave_member(remote);
+}
+
+bool
+mgrepl_remote_connect_if_up(MgRemote *remote)
+{
+	MgGroupHealth health;
+	Rank		rank;
+
+	read_health(remote, &health);
+	rank = can_keep_connection(remote) ? rank_of(&health, &remote->member) : RANK_SILENT;
+	if (rank != RANK_SUSPECT && rank != RANK_SILENT)
+		return true;
+	mgrepl_remote_close(remote, "No member answers in time.");
+	remote->is_full = false;
+	return try_members(remote, &health, RANK_GOOD, mgrepl_remote_deadline(0)) ||
+		try_members(remote, &health, RANK_REFUSING, mgrepl_remote_deadline(DOUBTFUL_MS));
+}
+
 bool
 mgrepl_remote_connect(MgRemote *remote, int patience_ms)
 {
@@ -283,8 +307,7 @@ mgrepl_remote_connect(MgRemote *remote, int patience_ms)
 	MgGroupHealth health;
 	Rank		worst;
 
-	if (PQtransactionStatus(remote->conn) == PQTRANS_IDLE && remote->is_verified &&
-		mgrepl_remote_is_alive(remote) && !must_leave_member(remote))
+	if (can_keep_connection(remote))
 		return true;
 	limit_ms = mgrepl_remote_deadline(0);
 	until_ms = remote->use < 0 && remote->n_members > 1 ? Min(now_ms() + patience_ms, limit_ms) : 0;

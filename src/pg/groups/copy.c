@@ -22,10 +22,8 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 
-#include "pg/groups/barrier.h"
 #include "pg/groups/deparse.h"
 #include "pg/groups/key_checks.h"
-#include "pg/groups/snapshot.h"
 #include "pg/util/run_as.h"
 
 #define BATCH_BYTES		((Size) 256 * 1024)
@@ -84,13 +82,14 @@ send_batch(Batch *batch)
 	MgLink	   *link = mgrepl_link(GetForeignServerIdByRelId(RelationGetRelid(batch->shard)));
 	MemoryContext caller = MemoryContextSwitchTo(batch->memory);
 	char	   *sql = insert_statement(batch);
+	const char *tag;
 
 	/* The line that COPY is reading has nothing to do with an error in the batch. */
 	error_context_stack = NULL;
-	mgrepl_barrier_check(link->remote->server);
+	tag = mgrepl_link_tagger.first(link, false);
 	mgrepl_link_enter(link, GetCurrentTransactionNestLevel());
 	mgrepl_key_checks_defer(link);
-	mgrepl_link_send(link, mgrepl_snapshot_tag(false), sql, true, &result);
+	mgrepl_link_send(link, tag, sql, true, &result);
 	mgrepl_link_receive(link);
 	error_context_stack = position;
 

@@ -16,7 +16,6 @@
 #include "pg/groups/members/reserve.h"
 #include "pg/groups/query.h"
 #include "pg/groups/secrets.h"
-#include "pg/groups/snapshot.h"
 #include "pg/groups/worker.h"
 
 #endif							/* MGREPL_GROUPS_H */

@@ -20,7 +20,11 @@
 #define FAILOVER_MS		5000
 #define CLEANUP_MS		10000
 
+/* A group that a transaction has not used delays its end by at most this time. */
+#define UNUSED_MS		250
+
 List	   *mgrepl_links = NIL;
+MgLinkTagger mgrepl_link_tagger;
 
 static void
 discard_pending(MgLink *link)
@@ -100,11 +104,14 @@ mgrepl_link(Oid server)
 	return link;
 }
 
-/* Connects, and returns the commands that start the transaction. */
-static char *
-prepare_start(MgLink *link)
+void
+mgrepl_link_connect(MgLink *link, bool is_optional)
 {
+	MgRemote   *remote = link->remote;
 	ListCell   *cell;
+
+	if (link->depth > 0)
+		return;
 
 	/* The worker that repeats ANALYZE is always optimistic. */
 	if (!mgrepl_is_transparent() && !(MyBackendType == B_BG_WORKER && XactReadOnly))
@@ -123,9 +130,30 @@ prepare_start(MgLink *link)
 					 errmsg("a SERIALIZABLE transaction cannot use more than one node group"),
 					 errhint("Restrict it to one shard key, or use REPEATABLE READ.")));
 	mgrepl_unlocked_stop();
-	mgrepl_remote_configure(link->remote);
-	if (!mgrepl_budget_connect(link->remote, FAILOVER_MS))
-		mgrepl_remote_raise_unconnected(link->remote);
+	mgrepl_remote_configure(remote);
+	if ((is_optional && !mgrepl_remote_connect_if_up(remote) && !remote->is_full) ||
+		!mgrepl_budget_connect(remote, FAILOVER_MS))
+		mgrepl_remote_raise_unconnected(remote);
+}
+
+void
+mgrepl_link_abandon(MgLink *link)
+{
+	if (link->depth == 0)
+		return;
+	link->receiver = NULL;
+	link->depth = 0;
+	link->n_abandoned++;
+	resetStringInfo(&link->deferred);
+	mgrepl_group_settings_reset(&link->settings);
+	mgrepl_remote_close(link->remote, "The member has not taken a snapshot.");
+}
+
+/* Connects, and returns the commands that start the transaction. */
+static char *
+prepare_start(MgLink *link)
+{
+	mgrepl_link_connect(link, false);
 	return psprintf("START TRANSACTION%s;",
 					IsolationIsSerializable() ? " ISOLATION LEVEL SERIALIZABLE" :
 					IsolationUsesXactSnapshot() ? " ISOLATION LEVEL REPEATABLE READ" : "");
@@ -163,10 +191,14 @@ mgrepl_link_send(MgLink *link, const char *tag, const char *sql, bool writes, PG
 	resetStringInfo(&link->message);
 	appendStringInfo(&link->message, "%s%s", tag ? tag : "", start);
 	mgrepl_group_settings_update(&link->settings, &link->message);
-	appendStringInfo(&link->message, "%s%s", link->deferred.data, sql);
+	appendStringInfoString(&link->message, link->deferred.data);
+	link->tag_len = tag != NULL ? (int) strlen(tag) : 0;
+	link->statement_at = link->message.len;
+	appendStringInfoString(&link->message, sql);
 	resetStringInfo(&link->deferred);
 
 	link->is_first = link->depth == 0;
+	link->is_unused = false;
 	link->depth = Max(link->depth, 1);
 	if (writes && link->wrote_at == 0)
 		link->wrote_at = link->depth;
@@ -174,6 +206,34 @@ mgrepl_link_send(MgLink *link, const char *tag, const char *sql, bool writes, PG
 	*receiver = NULL;
 	link->receiver = receiver;
 	mgrepl_remote_send(link->remote, link->message.data);
+}
+
+/* Sends the statement of the last message again, if the member has skipped it. */
+static bool
+resend_if_skipped(MgLink *link)
+{
+	static const char declare[] = "DECLARE ";
+	const char *sql = link->message.data + link->statement_at;
+	char	   *old_tag;
+	char	   *tag;
+
+	if (link->tag_len == 0 || link->remote->result == NULL ||
+		PQresultStatus(link->remote->result) == PGRES_FATAL_ERROR)
+		return false;
+	old_tag = pnstrdup(link->message.data, link->tag_len);
+	tag = mgrepl_link_tagger.second(link, old_tag);
+	pfree(old_tag);
+	if (tag == NULL)
+		return false;
+
+	/* A skipped DECLARE has left an empty cursor. */
+	if (strncmp(sql, declare, strlen(declare)) == 0)
+		tag = psprintf("%sCLOSE %.*s;", tag, (int) strcspn(sql + strlen(declare), " "),
+					   sql + strlen(declare));
+	link->tag_len = 0;
+	link->is_first = false;
+	mgrepl_remote_send(link->remote, psprintf("%s%s", tag, sql));
+	return true;
 }
 
 void
@@ -190,6 +250,8 @@ mgrepl_link_receive(MgLink *link)
 	while (mgrepl_remote_wait(remote, 0) == NULL && !remote->may_have_crashed && repeats-- > 0 &&
 		   mgrepl_budget_connect(remote, FAILOVER_MS))
 		mgrepl_remote_send(remote, link->message.data);
+	if (resend_if_skipped(link))
+		(void) mgrepl_remote_wait(remote, 0);
 	link->receiver = NULL;
 	mgrepl_remote_check(remote);
 	PQclear(*receiver);
@@ -235,7 +297,7 @@ mgrepl_links_end(bool commit)
 		MgLink	   *link = lfirst(cell);
 
 		if (link->depth > 0)
-			(void) mgrepl_remote_wait(link->remote, CLEANUP_MS);
+			(void) mgrepl_remote_wait(link->remote, link->is_unused ? UNUSED_MS : CLEANUP_MS);
 		link->depth = link->wrote_at = 0;
 		mgrepl_group_settings_reset(&link->settings);
 	}

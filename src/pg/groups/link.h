@@ -23,15 +23,40 @@ typedef struct MgLink
 	int			wrote_at;		/* the lowest depth with writes or row locks, or 0 */
 	MgGroupSettings settings;
 	bool		is_first;		/* "message" starts the transaction, so it can be repeated */
+	bool		is_unused;		/* true if the transaction has only taken snapshots */
+	uint64		n_abandoned;	/* the number of transactions that were abandoned */
+	int			tag_len;		/* the length of the tag in "message" */
+	int			statement_at;	/* the offset of the caller's SQL in "message" */
 	StringInfoData deferred;
 	StringInfoData message;
 	PGresult  **receiver;		/* where the result of "message" belongs, until it has arrived */
 } MgLink;
 
+/* The source of the tags, which tell a member the snapshot of a statement (reads/protocol.h) */
+typedef struct MgLinkTagger
+{
+	/* Returns the tag for a read or write of shards, valid until the next call.  May send. */
+	char	   *(*first) (MgLink *link, bool reads);
+
+	/* Returns a new tag if the member has skipped the statement that had this one, or NULL. */
+	char	   *(*second) (MgLink *link, const char *tag);
+} MgLinkTagger;
+
+extern MgLinkTagger mgrepl_link_tagger;
+
 /* All links of this process.  They are never freed. */
 extern List *mgrepl_links;
 
 extern MgLink *mgrepl_link(Oid server);
+
+/*
+ * Connects unless the transaction has begun, or raises an error.  With "is_optional", it waits
+ * neither for a failover nor for a member that is known to be silent.
+ */
+extern void mgrepl_link_connect(MgLink *link, bool is_optional);
+
+/* Forgets a transaction that has only taken snapshots, and closes its connection. */
+extern void mgrepl_link_abandon(MgLink *link);
 
 /* Creates savepoints in the group, up to this local nesting level. */
 extern void mgrepl_link_enter(MgLink *link, int level);

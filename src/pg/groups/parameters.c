@@ -7,7 +7,6 @@
 #include "executor/nodeSubplan.h"
 
 #include "pg/groups/deparse.h"
-#include "pg/groups/snapshot.h"
 
 static FdwRoutine wrapped;
 
@@ -20,8 +19,6 @@ begin_scan(ForeignScanState *state, int flags)
 
 	if (scan->fdw_exprs != NIL && (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
 	{
-		/* A stable function that reads shards must share the statement's snapshot. */
-		mgrepl_snapshot_open(state->ss.ps.state);
 		scan = makeNode(ForeignScan);
 		*scan = *(ForeignScan *) state->ss.ps.plan;
 		scan->fdw_exprs = list_copy(scan->fdw_exprs);

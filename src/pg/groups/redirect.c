@@ -15,12 +15,10 @@
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 
-#include "pg/groups/barrier.h"
 #include "pg/groups/key_checks.h"
 #include "pg/groups/link.h"
 #include "pg/groups/query.h"
 #include "pg/groups/redirect.h"
-#include "pg/groups/snapshot.h"
 #include "pg/patch/postgres_fdw.h"
 
 #define OLDEST_VERSION	150000
@@ -206,12 +204,11 @@ forward(StandIn *in, const char *tag, const char *sql, bool writes)
 static int
 run_statement(StandIn *in, const char *sql, int n, const char *const *values, bool reads)
 {
-	char	   *tag = mgrepl_snapshot_tag(reads);
+	char	   *tag = mgrepl_link_tagger.first(in->link, reads);
 	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
 	char	   *bound = bind_values(sql, n, values, &in->locks_rows);
 
 	MemoryContextSwitchTo(caller);
-	mgrepl_barrier_check(in->link->remote->server);
 	if (begins(sql, "DECLARE "))
 	{
 		in->declare = bound;

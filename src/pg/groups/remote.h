@@ -71,6 +71,12 @@ extern bool mgrepl_remote_is_alive(MgRemote *remote);
 extern bool mgrepl_remote_connect(MgRemote *remote, int patience_ms);
 extern void mgrepl_remote_close(MgRemote *remote, const char *why);
 
+/*
+ * Connects to a group that the caller may not need.  A member that has recently failed gets only
+ * half a second, and one that is known to be silent gets no attempt.
+ */
+extern bool mgrepl_remote_connect_if_up(MgRemote *remote);
+
 /* Checks the history of the connected member, and leaves it unless that is the group's. */
 extern bool mgrepl_remote_admit(MgRemote *remote);
 

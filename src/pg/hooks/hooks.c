@@ -43,6 +43,8 @@
 #include "pg/groups/monitor/deadlock.h"
 #include "pg/groups/plan/plan.h"
 #include "pg/groups/plan/split_scan.h"
+#include "pg/groups/reads/held.h"
+#include "pg/groups/reads/statement.h"
 #include "pg/groups/schema/ddl.h"
 #include "pg/groups/schema/export.h"
 #include "pg/groups/schema/keys.h"
@@ -214,7 +216,7 @@ on_planner(MG_PLANNER_PARAMETERS)
 	/* Wait before planning: a plan depends on the current partitions and function bodies. */
 	if (mgrepl_sync_wait || mgrepl_is_transparent())
 		mgrepl_sync_wait_begin_reading();
-	mgrepl_barrier_before_query();
+	mgrepl_group_reads_before_query();
 	mgrepl_export_before_plan(query, text);
 
 	call.next = MG_NEXT_PLANNER(prev_planner != NULL ? prev_planner : standard_planner);
@@ -259,9 +261,9 @@ before_query(QueryDesc *query, int flags)
 	{
 		mgrepl_reads_check_table_locks(query->plannedstmt);
 		mgrepl_sync_wait_before_query(query);
-		mgrepl_backlog_await(query, mgrepl_map_has_groups());
-		mgrepl_barrier_before_query();
-		mgrepl_snapshot_obey_tag(query);
+		mgrepl_backlog_await(query, mgrepl_map_has_groups() || mgrepl_held_is_tagged(query));
+		mgrepl_group_reads_before_query();
+		mgrepl_held_obey_tag(query);
 		mgrepl_serializable_begin();
 		if (MgHasResultRelations(query->plannedstmt))
 		{
@@ -308,22 +310,16 @@ on_executor_start(QueryDesc *query, int flags)
 
 	if (mgrepl_retry_is_repetition(query))
 		mgrepl_audit_begin_repetition();
-	if (prev_executor_start != NULL)
-		prev_executor_start(query, flags);
-	else
-		standard_ExecutorStart(query, flags);
+	mgrepl_group_reads_start(query, flags, prev_executor_start != NULL ? prev_executor_start :
+							 standard_ExecutorStart);
 
-	if (mgrepl_map_has_groups())
-		mgrepl_snapshot_open(query->estate);
+	mgrepl_held_continue_statement(query);
 	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
 		mgrepl_serializable_query(query);
 	if (MgHasResultRelations(query->plannedstmt))
 		mgrepl_key_checks_begin_query(query);
 	if (query->plannedstmt->rowMarks != NIL)
-	{
-		mgrepl_snapshot_skip_changed_rows(query);
 		mgrepl_locks_watch(query);
-	}
 	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) != 0)
 		return;
 	if (mgrepl_is_transparent())
@@ -493,7 +489,7 @@ on_process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	mgrepl_upgrade_begin_statement();
 	check_final_error(pstmt);
 	(void) mgrepl_login_check();
-	mgrepl_barrier_before_utility(pstmt->utilityStmt);
+	mgrepl_group_reads_before_utility(pstmt->utilityStmt);
 
 	/* This is outermost so that it covers all steps into which a statement is divided. */
 	outer = mgrepl_sync_wait_enter_utility(pstmt->utilityStmt, context);
@@ -554,6 +550,7 @@ on_object_access(ObjectAccessType access, Oid class, Oid object, int subid, void
 		mgrepl_sync_wait_before_function(object);
 		mgrepl_outside_note_function(object);
 		mgrepl_stored_xids_note_function(object);
+		mgrepl_group_reads_note_function(object);
 	}
 	mgrepl_transfer_role_check_access(access, object);
 	mgrepl_dump_check_access(access, object);

@@ -17,6 +17,7 @@
 #include "pg/admin/health.h"
 #include "pg/backup/chain.h"
 #include "pg/capture/common_extensions.h"
+#include "pg/commit/group_commits.h"
 #include "pg/commit/token.h"
 #include "pg/commit/verify_file.h"
 #include "pg/commit/verify_shared.h"
@@ -90,6 +91,7 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(add_size(add_size(shared_size(), recent_size()), mgrepl_sequence_shmem_size()));
 	RequestAddinShmemSpace(mgrepl_counters_shmem_size());
 	RequestAddinShmemSpace(mgrepl_token_shmem_size());
+	RequestAddinShmemSpace(mgrepl_group_commits_shmem_size());
 	RequestAddinShmemSpace(mgrepl_budget_shmem_size());
 	RequestAddinShmemSpace(mgrepl_deadlock_shmem_size());
 	RequestAddinShmemSpace(mgrepl_groups_worker_shmem_size());
@@ -270,6 +272,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_sequence_shmem_init();
 	mgrepl_work_shmem_init();
 	mgrepl_token_shmem_init();
+	mgrepl_group_commits_shmem_init();
 	mgrepl_budget_shmem_init();
 	mgrepl_deadlock_shmem_init();
 	mgrepl_groups_worker_shmem_init();

@@ -5,10 +5,13 @@
 
 #include <unistd.h>
 
+#include "access/subtrans.h"
+#include "access/transam.h"
 #include "storage/predicate.h"
 #include "storage/predicate_internals.h"
 #include "storage/shmem.h"
 #include "utils/memutils.h"
+#include "utils/snapmgr.h"
 
 #include "core/base.h"
 #include "pg/patch/patches.h"
@@ -35,6 +38,39 @@ mgrepl_snapshot_renew(Snapshot snapshot, Snapshot latest)
 	snapshot->subxip = xids + latest->xcnt;
 	snapshot->subxcnt = latest->subxcnt;
 	snapshot->suboverflowed = latest->suboverflowed;
+}
+
+/*
+ * The transaction's XIDs can exceed xmax, so xmax is raised.  All others in between were running
+ * when the snapshot was taken.  Its subtransactions are not known, so the snapshot is marked as
+ * overflowed, and then needs only the XIDs of top-level transactions.
+ */
+void
+mgrepl_snapshot_add(Snapshot snapshot, TransactionId xid, TransactionId next_xid)
+{
+	uint32		n_later = TransactionIdPrecedes(snapshot->xmax, next_xid) ?
+		next_xid - snapshot->xmax : 0;
+	TransactionId *running;
+	uint32		n = 0;
+
+	MG_ASSERT(snapshot->copied);
+	if (mgrepl_patch_is_disabled(MG_PATCH_ACTIVE_SNAPSHOT) || !XidInMVCCSnapshot(xid, snapshot))
+		return;
+	running = MemoryContextAlloc(TopTransactionContext,
+								 ((Size) snapshot->xcnt + n_later + 1) * sizeof(TransactionId));
+	for (uint32 i = 0; i < snapshot->xcnt; i++)
+		if (snapshot->xip[i] != xid)
+			running[n++] = snapshot->xip[i];
+	while (TransactionIdPrecedes(snapshot->xmax, next_xid))
+	{
+		if (snapshot->xmax != xid && !TransactionIdIsValid(SubTransGetParent(snapshot->xmax)))
+			running[n++] = snapshot->xmax;
+		TransactionIdAdvance(snapshot->xmax);
+	}
+	snapshot->xip = running;
+	snapshot->xcnt = n;
+	snapshot->subxcnt = 0;
+	snapshot->suboverflowed = true;
 }
 
 uint32

@@ -16,6 +16,12 @@
  */
 extern void mgrepl_snapshot_renew(Snapshot snapshot, Snapshot latest);
 
+/*
+ * Makes a copied snapshot see a transaction that was prepared when it was taken, and has ended.
+ * "next_xid" was the next XID after the PREPARE and before the snapshot.
+ */
+extern void mgrepl_snapshot_add(Snapshot snapshot, TransactionId xid, TransactionId next_xid);
+
 /* A query registers its snapshot once for its descriptor, and once more in ExecutorStart(). */
 #define MG_REGISTRATIONS_PER_QUERY	2
 

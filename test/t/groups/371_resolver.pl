@@ -72,7 +72,7 @@ $q->wait_synced(3);
 my $decided = prepared_on(2, 5);
 $gb->kill_node(1);
 $gate->run('COMMIT');
-like($decided->finish->{err}, qr/WARNING.*committed, but/, 'a group is down at the second phase');
+is($decided->finish->{err}, '', 'a group is down at the second phase');
 $q->sql(1, 'SELECT mgrepl.enable_commit_tokens(1)');
 $q->sql(1, 'SELECT mgrepl.commit_token()') for 1 .. 5;
 is($q->try(1, 'SELECT mgrepl.groups_resolve()')->{sqlstate}, '08001', '... and stops the pruning');

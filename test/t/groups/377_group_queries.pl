@@ -129,6 +129,15 @@ WITH u AS (INSERT INTO funds VALUES (3, 7) ON CONFLICT (who) DO UPDATE SET amoun
 SELECT deposit(i % 3, i) FROM generate_series(1, 8) i;
 SQL
 my $upsert = 'INSERT INTO account (id) VALUES (1) ON CONFLICT (id) DO UPDATE SET balance =';
+
+# RETURNING sends single rows, and a batch has 500 rows of one shard.
+my $count_up = 'ON CONFLICT (id, n) DO UPDATE SET price = 1';
+same($_, '21000') for
+  "INSERT INTO item VALUES (1, 1), (1, 1) $count_up", "INSERT INTO item VALUES (1, 1), (1, 1) $count_up RETURNING n",
+  "INSERT INTO item VALUES (1, 77), (1, 77) $count_up RETURNING n",
+  "INSERT INTO item SELECT 1, i % 600 FROM generate_series(1, 601) i $count_up";
+same("BEGIN; INSERT INTO item VALUES (1, 77), (1, 1) $count_up RETURNING n, price;
+	INSERT INTO item VALUES (1, 77), (1, 1) $count_up RETURNING n, price; ROLLBACK");
 same('INSERT INTO account (id) VALUES (1) ON CONFLICT (note) DO NOTHING', '42P10');
 refused("$upsert random()", qr/only the query node/);
 refused("$upsert (SELECT 1)", qr/subqueries/);

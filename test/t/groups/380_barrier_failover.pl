@@ -1,4 +1,4 @@
-# Consistent reads and deadlocks with several query nodes, and a barrier that loses its lock.
+# Consistent reads and deadlocks with several query nodes, and reads beside a frozen group.
 
 use strict;
 use warnings;
@@ -28,7 +28,15 @@ my $script   = PostgreSQL::Test::Utils::tempdir . '/transfer';
 append_to_file($script, $transfer);
 my @loads = map { $q->pgbench_start($_, '-T', 600, '-c', 3, '-f', $script) } 1, 2;
 $q->wait_sql(1, 'SELECT max(balance) > 2 FROM account', 't');
-is(join('', map { outcome($one->run($read)) } 1 .. 40), '0' x 40, 'all sums are right');
+for my $sql ($read, 'SELECT sum(balance) FROM account')
+{
+	is(join('', map { outcome($one->run($sql)) } 1 .. 40), '0' x 40, "all sums are right: $sql");
+}
+
+# Each transfer changes both rows, so the later statement must see at least as many.
+my $pair = "SELECT balance FROM account WHERE id = $in_a; SELECT -balance FROM account WHERE id = $in_b";
+is(scalar(grep { my ($earlier, $later) = split /\n/, must($two, $pair); $later < $earlier } 1 .. 100),
+	0, 'a commit that one group has shown is visible in the other');
 is(MgCluster::pgbench_stop($_)->{aborted}, 0, '... and writers go on') for @loads;
 
 # ---- cycles through the lock service ----
@@ -53,41 +61,51 @@ ok($one->finish->{ok}, '... has one victim');
 must($_, 'ROLLBACK') for $one, $two;
 must($two, "SELECT mgrepl.alter_group('a', '" . $rig->conninfo('a') . "')");
 
-# ---- a commit passes the barrier between the snapshots of two groups ----
+# ---- a reader whose snapshots keep disagreeing stops the writers ----
 my $its     = "FROM pg_stat_activity WHERE application_name ~ '^ng_.{8} " . $one->pid . " '";
 my $backend = $rig->group('b')->sql(1, "SELECT pid $its");
 END { kill 'CONT', $backend if $backend; }
 
-sub stall_reader
+# The reader's process on the query node is stopped while its backend in the group answers.
+my $reader = $one->pid;
+my $round  = sub { join '', map { $rig->group('a')->sql($_, "SELECT max(query_start) $its") } 1, 2 };
+my $barred = "SELECT count(*) FROM pg_locks WHERE pid = $reader AND mode = 'ShareLock'
+	AND relation = 'mgrepl_tokens.committed'::regclass";
+my $ask_b  = "SELECT max(query_start) $its AND state <> 'active'";
+my $rounds = 0;
+END { kill 'CONT', $reader if $reader; }
+
+my $last = $round->();
+kill 'STOP', $backend;
+$one->start('SELECT sum(balance) FROM account');
+while ($rounds < 20)
 {
-	must($two, 'BEGIN; LOCK mgrepl_tokens.committed IN ROW EXCLUSIVE MODE');
-	MgLocks::start_waiting($two, $one, $read);
-	my $before = $rig->group('a')->sql(1, 'SELECT now()');
+	MgCluster::wait_for('the next round', sub { $round->() ne $last });
+	$last = $round->();
+	last if $q->sql(1, $barred);
+	$rounds++;
+	must($two, $transfer);
+
+	my $answered = $rig->group('b')->sql(1, $ask_b);
+	kill 'STOP', $reader;
+	kill 'CONT', $backend;
+	MgCluster::wait_for('the answer', sub { ($rig->group('b')->sql(1, $ask_b) || $answered) ne $answered });
 	kill 'STOP', $backend;
-	must($two, 'END');
-	$rig->group('a')->wait_sql(1,
-		"SELECT query_start > '$before' AND state <> 'active' $its", 't');
-	return;
+	kill 'CONT', $reader;
 }
-
-# An optimistic session ignores the cluster-wide lock, as if it were lost.
-stall_reader();
-$q->sql(2, 'SET mgrepl.mode = optimistic; SELECT mgrepl.commit_token()');
 kill 'CONT', $backend;
-is(outcome($one->finish), '40001', 'a decision during the barrier aborts the reader');
-is(must($one, $read), 0, '... which can retry');
-$backend = $rig->group('b')->sql(1, "SELECT pid $its");
+is($rounds, 10, 'a reader takes the barrier after ten attempts');
+is(outcome($one->finish), 0, '... and then succeeds');
+undef $_ for $backend, $reader;
 
-stall_reader();
-$q->pause(1, 'provider');
-$q->wait_size(2, 2, 3);
-MgCluster::wait_for('a transfer', sub { $q->try(2, $transfer)->{ok} });
-$q->resume(1);
-$q->wait_size(3, 2, 3);
-kill 'CONT', $backend;
-like(outcome($one->finish), qr/^(?:40001|57P03)$/, 'a reader whose barrier was passed fails');
-$q->wait_synced(1);
-is($q->sql(1, $read), 0, '... and the next one is right');
+# ---- a frozen group ----
+my $in_group_a = "SELECT count(*) FROM account WHERE id = $in_a";
+$rig->group('b')->pause(1);
+is(must($two, "SET statement_timeout = '9s'; $in_group_a; SELECT count(*) FROM cash;
+		BEGIN ISOLATION LEVEL REPEATABLE READ; $in_group_a; END"),
+	"1\n1\n1", 'a frozen group stops no statement that does not use it');
+$rig->group('b')->resume(1);
+MgCluster::wait_for('the group', sub { outcome($two->run($read)) eq '0' });
 $_->quit for $one, $two;
 
 done_testing();

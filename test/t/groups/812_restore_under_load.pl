@@ -9,8 +9,6 @@ use MgJoin qw(port sockets options invite must sql stop);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-MgLogs::expect(qr/may not be visible yet in node group/);
-
 local $ENV{PG_CLUSTER_CONF_ROOT} = '/nonexistent';
 delete local @ENV{qw(PGUSER PGDATABASE PGDATA)};
 
