@@ -214,7 +214,7 @@ $(ARBITRATOR): $(ARBITRATOR_OBJS) $(BUILD_ID) $(HOST_LIB) $(CORE_LIB) build/flag
 	$(CC) $(BUILD_LDFLAGS) -o $@ $(filter %.o %.a,$^) -lzmq -lsodium -lzstd -lpthread
 
 $(MGREPLCTL): $(MGREPLCTL_OBJS) $(BUILD_ID) $(SST_LIB) $(HOST_LIB) $(CORE_LIB) $(FRONTEND_LIBS) build/flags/LINK
-	$(CC) $(BUILD_LDFLAGS) -o $@ $(filter %.o %.a,$^) -lpq -lzmq -lsodium -lzstd -lpthread -lm
+	$(CC) $(BUILD_LDFLAGS) -o $@ $(filter %.o %.a,$^) -lpq -lzmq -lsodium -lzstd -larchive -llz4 -lz -lpthread -lm
 
 # PGDG's RPM packages keep libpq outside the linker's default path.  -Xlinker puts the directory
 # after that path, because it can have other libraries that the loader would not find.

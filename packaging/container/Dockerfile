@@ -6,8 +6,9 @@ FROM postgres:${POSTGRES_TAG} AS build
 # The headers must be those of the image's server.
 # hadolint ignore=DL3008
 RUN apt-get update && apt-get install -y --no-install-recommends \
-        gcc libc6-dev libicu-dev libkrb5-dev libmicrohttpd-dev libpq-dev libsodium-dev libssl-dev \
-        libzmq3-dev libzstd-dev make "postgresql-server-dev-$PG_MAJOR=$PG_VERSION" \
+        gcc libarchive-dev libc6-dev libicu-dev libkrb5-dev liblz4-dev libmicrohttpd-dev libpq-dev \
+        libsodium-dev libssl-dev libzmq3-dev libzstd-dev zlib1g-dev \
+        make "postgresql-server-dev-$PG_MAJOR=$PG_VERSION" \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
@@ -18,7 +19,7 @@ RUN make clean && make -j"$(nproc)" HTTP=yes && make install DESTDIR=/out
 FROM postgres:${POSTGRES_TAG}
 # hadolint ignore=DL3008
 RUN apt-get update && apt-get install -y --no-install-recommends \
-        libmicrohttpd12 libsodium23 libzmq5 libzstd1 openssl tini \
+        libarchive13 liblz4-1 libmicrohttpd12 libsodium23 libzmq5 libzstd1 openssl tini zlib1g \
     && rm -rf /var/lib/apt/lists/*
 COPY --from=build /out/ /
 COPY packaging/container/entrypoint /usr/local/bin/mgrepl-entrypoint

@@ -24,15 +24,20 @@ Source0:        %{sname}-%{version}.tar.gz
 
 BuildRequires:  gcc
 BuildRequires:  krb5-devel
+BuildRequires:  libarchive-devel
 BuildRequires:  libicu-devel
 BuildRequires:  libmicrohttpd-devel
 BuildRequires:  libsodium-devel
 BuildRequires:  libzstd-devel
+BuildRequires:  lz4-devel
 BuildRequires:  make
 BuildRequires:  openssl-devel
 BuildRequires:  postgresql%{pgmajorversion}-devel
 BuildRequires:  systemd-rpm-macros
 BuildRequires:  zeromq-devel
+BuildRequires:  zlib-devel
+# mgreplctl copies backups with this package.
+Requires:       findutils
 # mgreplctl creates certificates with this program.
 Requires:       openssl
 Requires:       postgresql%{pgmajorversion}-server >= %{pgversion}

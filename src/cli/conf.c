@@ -271,6 +271,12 @@ conf_write(const char *directory, const conf *settings)
 /* ---- the other files ---- */
 
 bool
+conf_write_file(const char *directory, const char *name, const conf *settings)
+{
+	return rewrite(directory, name, settings, false);
+}
+
+bool
 conf_create(const char *path, const char *heading, const conf *settings)
 {
 	char	   *text = pg_malloc0(CLI_FILE_MAX);

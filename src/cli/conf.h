@@ -55,6 +55,9 @@ extern bool conf_has_main_file(const char *directory);
 /* Puts the settings into postgresql.auto.conf, and keeps its other lines.  False: it has said why. */
 extern bool conf_write(const char *directory, const conf *settings);
 
+/* The same for another file of the directory. */
+extern bool conf_write_file(const char *directory, const char *name, const conf *settings);
+
 /*
  * Puts the settings into postgresql.auto.conf, which wins over every other file,
  * takes out those that only the donor may have, writes the files without which a

@@ -349,6 +349,13 @@ AS 'MODULE_PATHNAME', 'mgrepl_backup_label';
 COMMENT ON FUNCTION mgrepl.backup_label() IS
 'label for a backup that starts now: GTID, node, cluster, state and time, one per line; NULL outside a cluster';
 
+-- No REVOKE: it checks the caller's privileges itself.
+CREATE FUNCTION mgrepl.confirm_backup(name text) RETURNS void
+LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_confirm_backup';
+COMMENT ON FUNCTION mgrepl.confirm_backup(text) IS
+'internal: lets a backup that mgreplctl has completed count for this node''s backup chain';
+
 CREATE FUNCTION mgrepl.mark(name text) RETURNS text
 LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE
 AS 'MODULE_PATHNAME', 'mgrepl_mark';

@@ -72,7 +72,7 @@ sub back_up
 {
 	my ($name) = @_;
 	return MgCluster::tool('', 'backup', '-h', sockets(), '-p', port($name),
-		'--target=' . backup_of($name), qw(-- --no-sync));
+		'--target=' . backup_of($name), qw(--groups-backed-up -- --no-sync));
 }
 
 # Sets a global checkpoint, and returns its name.  With unconfirmed => 1, it is as if the leader

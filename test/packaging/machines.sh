@@ -11,7 +11,7 @@ base=$roots/systemd-$("$PG_CONFIG" --version | cut -d ' ' -f 2)
 # Makes a root with PostgreSQL's empty cluster, and its package in apt's cache.
 machines_root()
 {
-	[ ! -e "$base/complete" ] || [ ! -e "$base/usr/bin/curl" ] || return 0
+	[ ! -e "$base/complete" ] || [ ! -e "$base/usr/share/doc/libarchive13" ] || return 0
 	root_make "$base" || return
 	root_run "$base" env LANG=C.UTF-8 sh -ec '
 		echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/unsafe-io
@@ -19,7 +19,7 @@ machines_root()
 			>/etc/apt/apt.conf.d/test
 		apt-get -q update
 		apt-get -q install systemd-sysv systemd-container dbus iproute2 sudo strace curl \
-			postgresql-15 libzmq5 libmicrohttpd12
+			postgresql-15 libzmq5 libmicrohttpd12 libarchive13
 		useradd --create-home admin
 		chmod 700 /home/admin
 		echo "admin ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/admin

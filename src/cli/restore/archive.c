@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/restore/wal_scan.h"
 #include "host/os/clock.h"
 
 #define POLL_MS		100
@@ -26,10 +27,7 @@ static const char *const problems_sql =
 	"  'Each node writes its own WAL. Connect directly to that node, or omit --source.'),"
 	" (2, substring($2 FROM '[(]file (.{8})') <> left(pg_walfile_name(pg_current_wal_lsn()), 8),"
 	"  'the node has started a new timeline since the backup',"
-	"  'Use a later backup. For a target before the node was rebuilt or restored, omit --source.'),"
-	" (3, current_setting('archive_mode') = 'off',"
-	"  'the node does not archive its WAL: archive_mode is off',"
-	"  'If pg_receivewal fills the archive, run pg_switch_wal() on the node and omit --source.')"
+	"  'Use a later backup. For a target before the node was rebuilt or restored, omit --source.')"
 	") p (n, found, problem, hint) WHERE found ORDER BY n";
 
 /* In every version, pg_control begins with the identifier. */
@@ -57,6 +55,27 @@ read_label(const char *backup, const char *name)
 
 	snprintf(path, sizeof(path), "%s/%s", backup, name);
 	return cli_read_file(path);
+}
+
+bool
+cli_archive_read_label(const char *backup, cli_backup_label *to)
+{
+	char	   *label = read_label(backup, "backup_label");
+	uint32_t	start[2] = {0};
+	uint32_t	checkpoint[2] = {0};
+	bool		good = label != NULL &&
+		sscanf(label, "START WAL LOCATION: %" SCNx32 "/%" SCNx32 " (file %24[0-9A-F])"
+			   " CHECKPOINT LOCATION: %" SCNx32 "/%" SCNx32, &start[0], &start[1], to->first.text,
+			   &checkpoint[0], &checkpoint[1]) == 5 &&
+		strlen(to->first.text) == CLI_WAL_NAME_LENGTH;
+
+	to->start = (uint64_t) start[0] << 32 | start[1];
+	to->checkpoint = (uint64_t) checkpoint[0] << 32 | checkpoint[1];
+	to->is_from_standby = good && strstr(label, "\nBACKUP FROM: standby") != NULL;
+	if (label != NULL && !good)
+		cli_error("\"%s/backup_label\" does not say where the backup's WAL begins", backup);
+	free(label);
+	return good;
 }
 
 PGresult *
@@ -128,13 +147,73 @@ wait_for_archiver(PGconn *conn, const char *last, int timeout_s)
 	return false;
 }
 
-bool
-cli_archive_current_wal(PGconn *conn, int timeout_s, cli_wal_name *last)
+/* May a program such as pg_receivewal fill this archive? */
+static bool
+is_streamed(const cli_restore *p, PGconn *conn)
 {
-	return catch_up(conn, timeout_s) && cli_execute(conn, "SELECT pg_current_xact_id()") &&
-		cli_value(conn, "SELECT pg_walfile_name(pg_switch_wal() - 1)", NULL, last->text,
-				  sizeof(last->text)) &&
-		wait_for_archiver(conn, last->text, timeout_s);
+	const char *sql = "SELECT 1 FROM pg_stat_replication WHERE current_setting('archive_mode') ="
+		" 'off' OR $1::boolean AND application_name ~ 'receive_?wal' LIMIT 1";
+	char		found[2];
+
+	return cli_value(conn, sql, p->wal.archive != NULL ? "true" : "false", found, sizeof(found));
+}
+
+/*
+ * A tool such as Barman serves a file only some time after it has received it.  That is worth a
+ * wait if the last file is needed, and if the command works.
+ */
+static bool
+may_be_served_later(cli_restore *p)
+{
+	cli_backup_label label;
+
+	return p->wal.archive == NULL &&
+		(p->source != NULL || (!p->has_target && !p->accepts_earlier_end)) &&
+		cli_archive_read_label(p->backup, &label) &&
+		cli_wal_read(&p->wal, label.first)->archived == CLI_WAL_READ;
+}
+
+/* Such programs tell the node late or never that they have a file, so this reads the archive. */
+static bool
+wait_for_receiver(cli_restore *p, cli_wal_name last, int timeout_s)
+{
+	int64_t		end = mg_clock_monotonic_us() + (int64_t) timeout_s * 1000000;
+
+	for (;;)
+	{
+		cli_wal_scan scan = {.source = &p->wal};
+		cli_wal_state state;
+
+		cli_wal_forget(&p->wal);
+		state = cli_wal_scan_file(&scan, last);
+		if (state == CLI_WAL_READ || state == CLI_WAL_FAILED)
+			return state == CLI_WAL_READ;
+		if (mg_clock_monotonic_us() > end)
+			break;
+		(void) poll(NULL, 0, POLL_MS);
+	}
+	cli_error("the archive did not receive WAL file %s within %d s", last.text, timeout_s);
+	cli_hint("Check the program that receives the node's WAL, or raise --timeout.");
+	return false;
+}
+
+bool
+cli_archive_current_wal(cli_restore *p, PGconn *conn)
+{
+	int			timeout_s = p->node.server.timeout_s;
+	cli_wal_name last;
+
+	if (!catch_up(conn, timeout_s) || !cli_execute(conn, "SELECT pg_current_xact_id()") ||
+		!cli_value(conn, "SELECT pg_walfile_name(pg_switch_wal() - 1)", NULL, last.text,
+				   sizeof(last.text)) ||
+		!wait_for_archiver(conn, last.text, timeout_s) ||
+		((is_streamed(p, conn) || may_be_served_later(p)) &&
+		 !wait_for_receiver(p, last, timeout_s)))
+		return false;
+	p->source_end = last;
+	if (strcmp(last.text, p->archive_end.text) > 0)
+		p->archive_end = last;
+	return true;
 }
 
 int

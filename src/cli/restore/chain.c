@@ -13,16 +13,13 @@
  */
 #include "cli/restore/chain.h"
 
-#include <ctype.h>
 #include <inttypes.h>
 #include <search.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "cli/restore/archive.h"
-
-#define US_PER_S	INT64_C(1000000)
+#include "cli/restore/archive_end.h"
 
 #define CONFIRMATION_SUFFIX	"_ok"
 
@@ -36,40 +33,6 @@ typedef struct file_content
 	int64_t		last_commit_us;
 	bool		has_backup_end;
 } file_content;
-
-/* ---- times ---- */
-
-bool
-cli_time_parse(const char *text, int64_t *time_us)
-{
-	struct tm	time = {0};
-	struct tm	zone = {0};
-	int64_t		fraction_us = 0;
-
-	text = strptime(text, "%Y-%m-%d", &time);
-	text = text != NULL ? strptime(text + (*text == 'T'), " %H:%M:%S", &time) : NULL;
-	if (text == NULL)
-		return false;
-	if (*text == '.')
-		for (int64_t unit = US_PER_S / 10; isdigit((unsigned char) *++text); unit /= 10)
-			fraction_us += (*text - '0') * unit;
-	text = strcmp(text, " UTC") == 0 ? "" : strptime(text, " %z", &zone);
-	*time_us = (timegm(&time) - zone.tm_gmtoff) * US_PER_S + fraction_us;
-	return text != NULL && *text == '\0';
-}
-
-const char *
-cli_time_text(int64_t time_us, char text[CLI_TIME_BYTES])
-{
-	time_t		seconds = time_us / US_PER_S;
-	struct tm	time = {0};
-	size_t		len;
-
-	(void) gmtime_r(&seconds, &time);
-	len = strftime(text, CLI_TIME_BYTES, "%Y-%m-%d %H:%M:%S", &time);
-	snprintf(text + len, CLI_TIME_BYTES - len, ".%03d+00", (int) (time_us % US_PER_S / 1000));
-	return text;
-}
 
 /* ---- checkpoints ---- */
 
@@ -168,21 +131,59 @@ absolute_path(const char *path)
 static bool
 read_backup_start(cli_chain *chain)
 {
-	char		path[CLI_PATH_MAX];
-	char	   *label;
-	uint32_t	high = 0;
-	uint32_t	low = 0;
-	bool		good;
+	cli_backup_label label;
 
-	snprintf(path, sizeof(path), "%s/backup_label", chain->backup);
-	label = cli_read_file(path);
-	good = label != NULL && strstr(label, "\nBACKUP FROM: standby") == NULL &&
-		sscanf(label, "START WAL LOCATION: %" SCNx32 "/%" SCNx32, &high, &low) == 2;
-	if (label != NULL && !good)
-		cli_error("\"%s\" is not a base backup of a member in plain format", chain->backup);
-	chain->backup_start = (uint64_t) high << 32 | low;
-	free(label);
-	return good;
+	if (!cli_archive_read_label(chain->backup, &label))
+		return false;
+	chain->backup_start = label.start;
+	chain->first = label.first;
+	if (label.is_from_standby)
+		cli_error("\"%s\" is not a base backup of a member", chain->backup);
+	return !label.is_from_standby;
+}
+
+static bool
+refuse_file(const cli_chain *chain, cli_wal_state state)
+{
+	if (state == CLI_WAL_FOREIGN)
+		cli_error("archive \"%s\" does not belong to the node of backup \"%s\": %s", chain->archive,
+				  chain->backup, chain->wal.last.problem);
+	else if (state != CLI_WAL_FAILED)
+	{
+		cli_error("cannot read archive \"%s\": %s", chain->archive, state == CLI_WAL_OPEN_END ?
+				  "a partial WAL file is not its last one" : chain->wal.last.problem);
+		cli_hint("Use another node's backup and archive. To give up all later commits, move the "
+				 "file out of the archive.");
+	}
+	return false;
+}
+
+/* Finds the consecutive files by their names, and whether the archive has later ones. */
+static bool
+find_range(cli_chain *chain)
+{
+	static cli_archive_list list;
+	const cli_wal_file *file;
+	cli_wal_name later;
+
+	chain->wal = (cli_wal_source) {.archive = chain->archive,.backup = chain->backup,
+	.identifier = cli_archive_identifier(chain->backup)};
+	if (!cli_archive_make_list(&chain->wal, &list))
+		return false;
+	file = cli_wal_read(&chain->wal, chain->first);
+	if (file->state != CLI_WAL_READ || file->archived == CLI_WAL_FOREIGN)
+		return refuse_file(chain, file->archived);
+	chain->file_bytes = file->first.file_bytes;
+	chain->last = chain->first;
+	while (cli_wal_exists(&chain->wal, cli_wal_neighbor(chain->last, 1, chain->file_bytes)))
+		chain->last = cli_wal_neighbor(chain->last, 1, chain->file_bytes);
+	if (!cli_archive_find_later(&chain->wal, &list, chain->last, &later))
+		return false;
+	chain->next = chain->last;
+	chain->has_gap = later.text[0] != '\0' || list.unknown[0] != '\0' ||
+		strcmp(cli_archive_last_of(&list, chain->last).text, chain->last.text) > 0;
+	cli_wal_forget(&chain->wal);
+	return true;
 }
 
 bool
@@ -191,14 +192,10 @@ cli_chain_open(cli_chain *chain, const char *backup, const char *archive, int64_
 	char	   *label;
 
 	*chain = (cli_chain) {.until_us = until_us,.reached_us = INT64_MAX};
-	if ((chain->backup = absolute_path(backup)) == NULL ||
-		(chain->archive = absolute_path(archive)) == NULL || !read_backup_start(chain) ||
-		(label = cli_sharding_read_label(backup)) == NULL || !take_label(chain, label, backup) ||
-		!cli_gaps_find_range(chain->backup, chain->archive, &chain->range))
-		return false;
-	chain->next = chain->range.last;
-	chain->has_gap = chain->range.has_gap;
-	return true;
+	return (chain->backup = absolute_path(backup)) != NULL &&
+		(chain->archive = absolute_path(archive)) != NULL && read_backup_start(chain) &&
+		(label = cli_sharding_read_label(backup)) != NULL && take_label(chain, label, backup) &&
+		find_range(chain);
 }
 
 static void
@@ -207,10 +204,14 @@ visit_record(void *arg, const cli_wal_record *record)
 	file_content *content = arg;
 	cli_checkpoint *checkpoint;
 
-	if (record->kind != CLI_WAL_BACKUP_END && record->time_us < content->first_us)
+	if ((record->kind == CLI_WAL_COMMIT || record->kind == CLI_WAL_MARK) &&
+		record->time_us < content->first_us)
 		content->first_us = record->time_us;
 	switch (record->kind)
 	{
+		case CLI_WAL_ABORT:
+		case CLI_WAL_CHECKPOINT:
+			break;
 		case CLI_WAL_COMMIT:
 			content->n_commits++;
 			content->last_commit_us = record->time_us;
@@ -261,8 +262,8 @@ check_backup_end(const cli_chain *chain)
 	fclose(file);
 	field = strstr(tail, "\"End-LSN\"");
 	if (field == NULL || sscanf(field, "\"End-LSN\": \"%" SCNx32 "/%" SCNx32, &high, &low) != 2 ||
-		((uint64_t) high << 32 | low) <= (uint64_t) chain->range.file_size +
-		cli_gaps_position(chain->range.last, chain->range.file_size))
+		((uint64_t) high << 32 | low) <=
+		cli_wal_position(chain->last, chain->file_bytes) + chain->file_bytes)
 		return true;
 	cli_error("archive \"%s\" lacks WAL that was written during backup \"%s\"", chain->archive,
 			  chain->backup);
@@ -299,19 +300,38 @@ take_mark(cli_chain *chain, cli_checkpoint *mark)
 	return append(chain, mark);
 }
 
+/* The last file can be damaged, or hold no WAL at all, as a recycled one does. */
+static bool
+scan_next_file(cli_chain *chain, file_content *content)
+{
+	cli_wal_scan scan = {.source = &chain->wal,.visit = visit_record,.arg = content};
+	cli_wal_state state = cli_wal_scan_file(&scan, chain->next);
+	const cli_wal_file *file = &chain->wal.last;
+	int			order = strcmp(file->name.text, chain->last.text);
+	bool		good = state == CLI_WAL_READ ||
+		(state != CLI_WAL_FAILED && state != CLI_WAL_FOREIGN && order >= 0) ||
+		refuse_file(chain, state);
+
+	if (state == CLI_WAL_DAMAGED && order == 0)
+		chain->has_gap = true;
+	if (file->state != CLI_WAL_READ && order == 0)
+		chain->last = cli_wal_neighbor(chain->last, -1, chain->file_bytes);
+
+	/* An installation has many chains, so none keeps its file in memory. */
+	cli_wal_forget(&chain->wal);
+	return good;
+}
+
 bool
 cli_chain_read(cli_chain *chain)
 {
 	file_content content = {.chain = chain,.first_us = chain->reached_us};
-	cli_wal_scan scan = {.range = &chain->range,.visit = visit_record,.arg = &content,
-	.identifier = cli_archive_identifier(chain->backup)};
 
 	if (chain->is_read)
 		return true;
-	if ((strcmp(chain->next.text, chain->range.last.text) == 0 && !check_backup_end(chain)) ||
-		!cli_wal_scan_file(&scan, chain->next))
+	if ((strcmp(chain->next.text, chain->last.text) == 0 && !check_backup_end(chain)) ||
+		!scan_next_file(chain, &content))
 		return false;
-	chain->has_gap |= scan.ends_early;
 	if (chain->n_commits == 0)
 		chain->last_commit_us = content.last_commit_us;
 	chain->n_commits += content.n_commits;
@@ -324,17 +344,13 @@ cli_chain_read(cli_chain *chain)
 			return false;
 	}
 	chain->is_read = content.has_backup_end;
-	if (!chain->is_read && strcmp(chain->next.text, chain->range.first.text) == 0)
+	if (!chain->is_read && strcmp(chain->next.text, chain->first.text) == 0)
 	{
 		cli_error("archive \"%s\" does not reach the end of backup \"%s\"", chain->archive,
 				  chain->backup);
 		return false;
 	}
-	chain->next = cli_gaps_neighbor(chain->next, -1, chain->range.file_size);
-
-	/* Files that were rescued from pg_wal can end with several recycled ones. */
-	if (scan.last_is_unused)
-		chain->range.last = chain->next;
+	chain->next = cli_wal_neighbor(chain->next, -1, chain->file_bytes);
 	return true;
 }
 

@@ -14,10 +14,10 @@
 #define MG_CLI_RESTORE_CHAIN_H
 
 #include "cli/restore/sharding.h"
+#include "cli/restore/times.h"
 #include "cli/restore/wal_scan.h"
 
 #define CLI_CHECKPOINTS_MAX	1000000	/* of one chain; reading more fails */
-#define CLI_TIME_BYTES		64
 
 typedef struct cli_checkpoint
 {
@@ -52,8 +52,11 @@ typedef struct cli_chain
 	bool		is_cut;			/* a list omits older checkpoints */
 
 	int64_t		until_us;		/* later checkpoints are ignored */
-	cli_wal_range range;
-	cli_wal_name next;
+	cli_wal_source wal;
+	uint32_t	file_bytes;
+	cli_wal_name first;			/* the consecutive files that a recovery can read */
+	cli_wal_name last;
+	cli_wal_name next;			/* the one that is read next */
 	uint64_t	backup_start;
 } cli_chain;
 
@@ -69,9 +72,5 @@ extern const cli_checkpoint *cli_chain_find(const cli_chain *chain, const char *
 
 /* Prints the list of a chain, with at most `count` checkpoints. */
 extern bool cli_chain_list(cli_chain *chain, int count);
-
-/* Convert a time such as "2027-03-01 14:29:58.214+00".  The first reports nothing. */
-extern bool cli_time_parse(const char *text, int64_t *time_us);
-extern const char *cli_time_text(int64_t time_us, char text[CLI_TIME_BYTES]);
 
 #endif							/* MG_CLI_RESTORE_CHAIN_H */

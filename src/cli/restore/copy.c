@@ -6,11 +6,12 @@
 #include <unistd.h>
 
 #include "cli/restore/archive.h"
+#include "cli/restore/evidence.h"
 #include "cli/restore/files.h"
-#include "cli/restore/gaps.h"
 #include "cli/restore/recovery.h"
 #include "cli/restore/sharding.h"
 #include "cli/restore/staging.h"
+#include "cli/restore/target.h"
 
 static bool
 check_directories(cli_restore *p, bool *existed)
@@ -33,8 +34,7 @@ archive_source(cli_restore *p)
 	PGconn	   *conn;
 	int			code = cli_archive_connect(p->source, p->backup, &conn);
 
-	if (code == CLI_DONE &&
-		!cli_archive_current_wal(conn, p->node.server.timeout_s, &p->archive_end))
+	if (code == CLI_DONE && !cli_archive_current_wal(p, conn))
 		code = CLI_FAILED;
 	PQfinish(conn);
 	return code;
@@ -70,7 +70,7 @@ finish(cli_restore *p, bool *keeps)
 	if (*keeps)
 		cli_hint("The recovered server keeps running outside the cluster. It was not checked for "
 				 "missing commits%s.", p->staging ? ", and is no staging copy yet" : "");
-	good = !*keeps && cli_gaps_check_reached(p, conn) &&
+	good = !*keeps && cli_evidence_check_reached(p, conn) &&
 		(!p->staging || cli_staging_convert(p, conn));
 	if (good && !p->staging)
 		cli_say("The server is running on port %s, outside the cluster. To read its tables, set "
@@ -90,6 +90,7 @@ remove_copy(cli_restore *p, bool existed)
 	if (cli_server_is_running(server) && !cli_server_stop(server))
 		return;
 	cli_say("removing the copy");
+	cli_files_find_new_places(p);
 	cli_files_clear_places(p);
 	cli_files_clear(server, server->pgdata, existed);
 }
@@ -99,31 +100,24 @@ cli_restore_copy(cli_restore *p)
 {
 	bool		existed;
 	bool		keeps = false;
+	int			code;
 
-	if (!check_directories(p, &existed) || !cli_recovery_plan(p))
-		return CLI_REFUSED;
-	if (p->source != NULL)
-	{
-		int			code = archive_source(p);
-
-		if (code != CLI_DONE)
-			return code;
-
-		/* Another command may have filled the directories during the wait. */
-		if (!check_directories(p, &existed))
-			return CLI_REFUSED;
-	}
-	if (!cli_gaps_survey(p) || (!p->has_target && !cli_gaps_check(p)))
+	if (!check_directories(p, &existed) || !cli_target_plan(p, &p->saved) || !cli_recovery_plan(p))
 		return CLI_REFUSED;
 	cli_catch_signals();
-	if (cli_files_copy(p, p->node.server.pgdata) && cli_files_configure(p, false) &&
-		cli_recovery_request(p))
+	if (p->source != NULL && (code = archive_source(p)) != CLI_DONE)
+		return code;
+
+	/* Another command may have filled the directories in the meantime. */
+	if (!cli_evidence_check(p) || !check_directories(p, &existed))
+		return CLI_REFUSED;
+	if (cli_files_copy(p, p->node.server.pgdata) && cli_evidence_check_deferred(p) &&
+		cli_files_configure(p, false) && cli_recovery_request(p))
 	{
 		if (!cli_recovery_run(p))
 		{
 			if (must_keep_unrecovered(p))
 				return CLI_FAILED;
-			cli_recovery_explain(p);
 		}
 		else if (finish(p, &keeps))
 			return CLI_DONE;

@@ -3,6 +3,7 @@
  */
 #include "cli/restore/files.h"
 
+#include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
 #include <libgen.h>
@@ -10,6 +11,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cli/restore/sharding.h"
+#include "cli/restore/tablespaces.h"
 #include "sst/data_files.h"
 
 static const char *
@@ -77,7 +80,7 @@ add_place_beside(cli_restore *p, const char *link)
 	real = realpath(cli_server_path(&p->node.server, link, path), NULL);
 	if (real == NULL)
 		return false;
-	*place = (cli_linked_place) {.is_beside_old = true};
+	*place = (cli_linked_place) {.kind = CLI_PLACE_BESIDE_OLD};
 	snprintf(place->link, sizeof(place->link), "%s", link);
 	snprintf(place->path, sizeof(place->path), "%s", real);
 	free(real);
@@ -85,32 +88,67 @@ add_place_beside(cli_restore *p, const char *link)
 	return true;
 }
 
+/* Returns the directory that --tablespace-mapping gives for this one, or NULL. */
+static const char *
+find_mapping(const cli_restore *p, const char *old)
+{
+	size_t		len = strlen(old);
+
+	for (int i = 0; len > 0 && i < p->node.n_mappings; i++)
+		if (strncmp(p->node.mappings[i], old, len) == 0 && p->node.mappings[i][len] == '=')
+			return p->node.mappings[i] + len + 1;
+	return NULL;
+}
+
+/* A new machine can have the original directory with or without old files, or only its parent. */
+static cli_place_kind
+choose_original_place(const char *original, bool *existed)
+{
+	char		parent[CLI_PATH_MAX];
+	int			state = pg_check_dir(original); /* 0: absent, 1: empty */
+
+	strlcpy(parent, original, sizeof(parent));
+	*existed = state == 1;
+	if (state < 0 || access(state == 0 ? dirname(parent) : original, W_OK | X_OK) != 0)
+		return CLI_PLACE_INSIDE;
+	return state <= 1 ? CLI_PLACE_AT_PATH : CLI_PLACE_BESIDE_OLD;
+}
+
+/* The backup has a tablespace inside it, or a link to it.  `label` may name its original place. */
 static bool
-add_tablespace(cli_restore *p, const char *oid)
+add_tablespace(cli_restore *p, const char *label, const char *oid)
 {
 	cli_linked_place *place = &p->places[p->n_places];
 	char		link[sizeof(place->link)];
-	char		old[CLI_PATH_MAX];
-	size_t		len;
+	char		path[CLI_PATH_MAX];
+	char		copied[CLI_PATH_MAX];
+	char		original[CLI_PATH_MAX] = "";
+	const char *mapped;
+	bool		is_link;
 
 	snprintf(link, sizeof(link), "pg_tblspc/%.32s", oid);
-	if (!read_link(p->backup, link, old))
-		return true;			/* a directory, which is copied with the rest */
-	len = strlen(old);
-	for (int i = 0; i < p->node.n_mappings; i++)
-		if (strncmp(p->node.mappings[i], old, len) == 0 && p->node.mappings[i][len] == '=')
-		{
-			*place = (cli_linked_place) {0};
-			memcpy(place->link, link, sizeof(link));
-			snprintf(place->path, sizeof(place->path), "%s", p->node.mappings[i] + len + 1);
-			p->n_places++;
-			return cli_directory_is_free(place->path, &place->existed);
-		}
-	if (add_place_beside(p, link))
+	is_link = read_link(p->backup, link, copied);
+	if (!cli_tablespaces_find(label, oid, original) && !is_link)
+		return true;			/* the node has it as a directory too */
+	if (pg_check_dir(join_path(p->backup, link, path)) <= 1)
+	{
+		cli_error("the backup's tablespace \"%s\" is missing, empty or unreadable",
+				  is_link ? copied : path);
+		cli_hint("Mount it, or make the link \"%s\" lead to its files.", path);
+		return false;
+	}
+	if ((mapped = find_mapping(p, copied)) == NULL)
+		mapped = find_mapping(p, original);
+	if (mapped == NULL && add_place_beside(p, link))
 		return true;
-	cli_error("the backup has a tablespace in \"%s\", which recovery would modify", old);
-	cli_hint("Specify a directory for a copy with --tablespace-mapping=%s=NEWDIR.", old);
-	return false;
+	*place = (cli_linked_place) {.kind = mapped != NULL ? CLI_PLACE_AT_PATH : CLI_PLACE_INSIDE};
+	memcpy(place->link, link, sizeof(link));
+	strlcpy(place->path, mapped != NULL ? mapped : original, sizeof(place->path));
+	if (mapped == NULL && p->in_place && original[0] != '\0' &&
+		!path_is_prefix_of_path(p->node.server.pgdata, original))
+		place->kind = choose_original_place(original, &place->existed);
+	p->n_places++;
+	return mapped == NULL || cli_directory_is_free(place->path, &place->existed);
 }
 
 bool
@@ -119,21 +157,25 @@ cli_files_find_places(cli_restore *p)
 	char		path[CLI_PATH_MAX];
 	DIR		   *dir = opendir(join_path(p->backup, "pg_tblspc", path));
 	const struct dirent *entry;
-	bool		good = true;
+	char	   *label;
+	bool		good;
 
 	if (dir == NULL)
 	{
 		cli_error("could not open directory \"%s\": %s", path, strerror(errno));
 		return false;
 	}
+	label = cli_sharding_read_label(p->backup);
+	good = label != NULL;
 	p->n_places = 0;
 	while (good && (entry = readdir(dir)) != NULL)
 	{
 		if (p->n_places == MG_TABLESPACES_MAX)
 			cli_error("too many tablespaces");
-		good = p->n_places < MG_TABLESPACES_MAX && add_tablespace(p, entry->d_name);
+		good = p->n_places < MG_TABLESPACES_MAX && add_tablespace(p, label, entry->d_name);
 	}
 	closedir(dir);
+	free(label);
 	if (good)
 		(void) add_place_beside(p, "pg_wal");
 	return good;
@@ -142,14 +184,25 @@ cli_files_find_places(cli_restore *p)
 /* ---- the copy ---- */
 
 static bool
-copy_directory(const char *from, const char *to)
+has_place(const cli_restore *p, const char *link)
 {
-	mg_program	program = {.path = "cp"};
+	for (const cli_linked_place *place = p->places; place < p->places + p->n_places; place++)
+		if (strcmp(place->link, link) == 0)
+			return true;
+	return false;
+}
 
-	cli_program_add(&program, (const char *const[]) {"-R", "-P", "--reflink=auto", "--", NULL});
-	mg_program_add(&program, "%s/.", from);
-	mg_program_add(&program, "%s", to);
-	if (cli_progress_run(&program, "copy", cli_path_bytes, to, cli_path_bytes(from)) == 0 &&
+/* Copies the entries of a directory, except the `omitted` one.  It follows no link among them. */
+static bool
+copy_directory(const char *from, const char *to, const char *omitted)
+{
+	mg_program	program = {.path = "find"};
+
+	cli_program_add(&program, (const char *const[]) {"-H", from[0] == '/' ? from :
+		psprintf("./%s", from), "-mindepth", "1", "-maxdepth", "1", "!", "-name", omitted, "-exec",
+	"cp", "-R", "-P", "--reflink=auto", "-t", to, "--", "{}", "+", NULL});
+	if ((mkdir(to, 0700) == 0 || errno == EEXIST) &&
+		cli_progress_run(&program, "copy", cli_path_bytes, to, cli_path_bytes(from)) == 0 &&
 		chmod(to, 0700) == 0)
 		return true;
 	cli_error("could not copy \"%s\" to \"%s\": %s", from, to,
@@ -158,7 +211,7 @@ copy_directory(const char *from, const char *to)
 	return false;
 }
 
-/* Replaces an entry of the copy by a link to `place`, or with NULL by a directory, and fills it. */
+/* Makes an entry of the copy a link to `place`, or with NULL a directory, and fills it. */
 static bool
 copy_entry(const cli_restore *p, const char *directory, const char *name, const char *place)
 {
@@ -168,24 +221,57 @@ copy_entry(const cli_restore *p, const char *directory, const char *name, const 
 	if (!cli_directory_clear(join_path(directory, name, link), false))
 		return false;
 	if (place == NULL || symlink(place, link) == 0)
-		return copy_directory(join_path(p->backup, name, from), place != NULL ? place : link);
+		return copy_directory(join_path(p->backup, name, from), place != NULL ? place : link, "");
 	cli_error("could not create link \"%s\": %s", link, strerror(errno));
 	return false;
 }
 
 static bool
-claim_place(cli_linked_place *place)
+claim_place(const cli_restore *p, cli_linked_place *place)
 {
-	char		old[CLI_PATH_MAX];
-
-	/* A path such as PGDATA/../space resolves only now, and may lead to another server's files. */
-	if (!place->is_beside_old)
-		return place->existed || cli_directory_is_free(place->path, &place->existed);
-	memcpy(old, place->path, sizeof(old));
-	if (mg_data_make_place(old, 0700, place->path, sizeof(place->path)))
-		return true;
+	switch (place->kind)
+	{
+		case CLI_PLACE_AT_PATH:
+			/* PGDATA/../space resolves only now, and may lead to another server's files. */
+			return place->existed || cli_directory_is_free(place->path, &place->existed);
+		case CLI_PLACE_BESIDE_OLD:
+			memcpy(place->old, place->path, sizeof(place->old));
+			if (mg_data_make_place(place->old, 0700, place->path, sizeof(place->path)))
+				return true;
+			break;
+		case CLI_PLACE_INSIDE:
+			snprintf(place->path, sizeof(place->path), "%s/" CLI_INSIDE_PLACE "%s.XXXXXX",
+					 p->node.server.pgdata, strchr(place->link, '/') + 1);
+			place->existed = false;
+			if (mkdtemp(place->path) == NULL)
+				break;
+			cli_say("%s goes into \"%s\"", place->link, place->path);
+			return true;
+	}
 	cli_error("could not create directory \"%s\": %s", place->path, strerror(errno));
 	return false;
+}
+
+/* Creates pg_tblspc with the tablespaces that stay directories in it. */
+static bool
+copy_placeless_tablespaces(const cli_restore *p, const char *directory)
+{
+	char		path[CLI_PATH_MAX];
+	DIR		   *dir = mkdir(join_path(directory, "pg_tblspc", path), 0700) == 0 ?
+		opendir(join_path(p->backup, "pg_tblspc", path)) : NULL;
+	bool		good = true;
+
+	if (dir == NULL)
+	{
+		cli_error("could not copy directory \"%s\": %m", path);
+		return false;
+	}
+	for (const struct dirent *entry; good && (entry = readdir(dir)) != NULL;)
+		if (isdigit((unsigned char) entry->d_name[0]) &&
+			!has_place(p, join_path("pg_tblspc", entry->d_name, path)))
+			good = copy_entry(p, directory, path, NULL);
+	closedir(dir);
+	return good;
 }
 
 bool
@@ -194,12 +280,13 @@ cli_files_copy(cli_restore *p, const char *directory)
 	char		target[CLI_PATH_MAX];
 
 	cli_say("copying \"%s\" into \"%s\"", p->backup, p->node.server.pgdata);
-	if (!copy_directory(p->backup, directory) ||
+	if (!copy_directory(p->backup, directory, "pg_tblspc") ||
+		!copy_placeless_tablespaces(p, directory) ||
 		(read_link(directory, "pg_wal", target) && !copy_entry(p, directory, "pg_wal", NULL)))
 		return false;
 	for (cli_linked_place *place = p->places; place < p->places + p->n_places; place++)
 	{
-		place->is_filled = claim_place(place);
+		place->is_filled = claim_place(p, place);
 		if (!place->is_filled)
 			return false;
 	}
@@ -297,6 +384,42 @@ cli_files_clear(const cli_server *server, const char *directory, bool existed)
 	closedir(dir);
 	if (!existed)
 		(void) rmdir(directory);
+}
+
+/* Only a directory that the isolation has chosen counts, so no live one can be removed. */
+static bool
+is_new_place(const cli_restore *p, const char *path, bool *existed)
+{
+	char		original[CLI_PATH_MAX];
+
+	for (int i = 0; i < p->node.n_mappings; i++)
+		if (strcmp(strchr(p->node.mappings[i], '=') + 1, path) == 0)
+			return *existed = true;
+	strlcpy(original, path, sizeof(original));
+	mg_data_original_place(original);
+	return strcmp(original, path) != 0 || strstr(path, "/" CLI_INSIDE_PLACE) != NULL;
+}
+
+void
+cli_files_find_new_places(cli_restore *p)
+{
+	char		path[CLI_PATH_MAX];
+	DIR		   *dir = opendir(cli_server_path(&p->node.server, "pg_tblspc", path));
+	const struct dirent *entry;
+
+	while (dir != NULL && p->n_places < (int) lengthof(p->places) && (entry = readdir(dir)) != NULL)
+	{
+		cli_linked_place *place = &p->places[p->n_places];
+
+		*place = (cli_linked_place) {.is_filled = true};
+		snprintf(place->link, sizeof(place->link), "pg_tblspc/%.32s", entry->d_name);
+		if (!has_place(p, place->link) &&
+			read_link(p->node.server.pgdata, place->link, place->path) &&
+			is_new_place(p, place->path, &place->existed))
+			p->n_places++;
+	}
+	if (dir != NULL)
+		closedir(dir);
 }
 
 void

@@ -14,14 +14,18 @@ extern bool cli_files_check_backup(cli_restore *p);
 
 /*
  * Chooses p->places, and changes nothing.  Without --tablespace-mapping, a restore in place uses
- * the disk on which the data directory has that tablespace now.  The same holds for its WAL.
+ * the disk on which the data directory has that tablespace now, or else its original disk.  The
+ * same holds for its WAL.  Any other tablespace goes into the data directory.
  */
 extern bool cli_files_find_places(cli_restore *p);
 
 /* Copies the backup into `directory` and p->places. */
 extern bool cli_files_copy(cli_restore *p, const char *directory);
 
-/* Empties the places that cli_files_copy() has filled. */
+/* Adds the places of the tablespaces that the stopped server has created in its recovery. */
+extern void cli_files_find_new_places(cli_restore *p);
+
+/* Empties the places that cli_files_copy() or the recovery has filled. */
 extern void cli_files_clear_places(const cli_restore *p);
 
 /* Does the directory have files apart from the server's log?  Reports nothing. */

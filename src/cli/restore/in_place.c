@@ -17,13 +17,14 @@
 #include "cli/identity.h"
 #include "cli/invite.h"
 #include "cli/restore/archive.h"
+#include "cli/restore/evidence.h"
 #include "cli/restore/files.h"
-#include "cli/restore/gaps.h"
 #include "cli/restore/local_node.h"
 #include "cli/restore/members.h"
 #include "cli/restore/password.h"
 #include "cli/restore/recovery.h"
 #include "cli/restore/sharding.h"
+#include "cli/restore/target.h"
 #include "cli/supervisor.h"
 #include "core/address.h"
 #include "core/text.h"
@@ -41,6 +42,7 @@ typedef struct attempt
 	bool		was_running;
 	bool		was_open;		/* this command has closed the local node */
 	bool		was_closed;		/* an earlier command has */
+	bool		has_new_data;	/* the backup has replaced all old entries */
 	bool		has_password;
 	mg_login	login;			/* of state transfers, as the other nodes are likely to have it */
 } attempt;
@@ -161,21 +163,14 @@ check_local_archiving(const attempt *a)
 	return false;
 }
 
-/* PostgreSQL itself fails if it misses a target, so only the archive's end depends on this step. */
+/* The check of the archive looks for a target, so only the archive's end depends on this step. */
 static bool
 archive_current_wal(attempt *a)
 {
 	cli_restore *p = a->plan;
-	cli_wal_name last;
 
-	if (a->source == NULL)
+	if (a->source == NULL || cli_archive_current_wal(p, a->source))
 		return true;
-	if (cli_archive_current_wal(a->source, a->server->timeout_s, &last))
-	{
-		if (strcmp(last.text, p->archive_end.text) > 0)
-			p->archive_end = last;
-		return true;
-	}
 	if (cli_interrupted)
 		return false;
 	if (!p->has_target && !p->accepts_earlier_end)
@@ -196,8 +191,8 @@ check_plan(attempt *a)
 	cli_restore *p = a->plan;
 	int			code;
 
-	if (!cli_local_node_examine(p, &a->local) || !cli_recovery_plan(p) ||
-		(p->invite != NULL && !visit_invited(a, NULL, check_invited)) ||
+	if (!cli_local_node_examine(p, &a->local) || !cli_target_plan(p, a->local.config) ||
+		!cli_recovery_plan(p) || (p->invite != NULL && !visit_invited(a, NULL, check_invited)) ||
 		(a->was_running && !cli_supervisor_check_stop(a->server, cli_server_pid(a->server))))
 		return CLI_REFUSED;
 	if (strcmp(conf_get(&p->recovery, "recovery_target_action"), "promote") != 0)
@@ -208,15 +203,18 @@ check_plan(attempt *a)
 	a->members.config = a->local.config;
 	if (a->local.scope == CLI_REPLACE_DATA)
 		a->members.local_name = cli_saved_get(&a->local.own, "mgrepl.node_name", p->node.name);
-	if (!cli_members_find(p, &a->members) || !cli_gaps_survey(p) ||
-		(!p->has_target && !cli_gaps_check(p)))
+	if (!cli_members_find(p, &a->members))
 		return CLI_REFUSED;
 	a->has_password = cli_password_read(a->server->pgdata, &a->login) ||
 		cli_password_read(p->backup, &a->login);
 	code = connect_to_source(a);
-	if (code == CLI_DONE && !check_local_archiving(a))
+	if (code != CLI_DONE)
+		return code;
+	if (!check_local_archiving(a))
 		return CLI_REFUSED;
-	return code != CLI_DONE || archive_current_wal(a) ? code : CLI_FAILED;
+	if (!archive_current_wal(a))
+		return CLI_FAILED;
+	return cli_evidence_check(p) ? CLI_DONE : CLI_REFUSED;
 }
 
 /* ---- the old cluster ---- */
@@ -254,7 +252,8 @@ shut_down_cluster(attempt *a)
 		return CLI_FAILED;
 	if (!cli_members_close(a->plan, &a->members))
 		return CLI_REFUSED;
-	return close_local_node(a) && (a->plan->has_target || archive_current_wal(a)) &&
+	return close_local_node(a) &&
+		(a->plan->has_target || (archive_current_wal(a) && cli_evidence_check(a->plan))) &&
 		!cli_interrupted && stop_server(a->server) ? CLI_DONE : CLI_FAILED;
 }
 
@@ -279,7 +278,10 @@ undo(attempt *a)
 	cli_interrupted = 0;
 	if (cli_old_data_is_pending(server))
 	{
-		has_old_data = stop_server(server) && cli_old_data_put_back(server, false);
+		has_old_data = stop_server(server);
+		if (a->has_new_data)
+			cli_files_find_new_places(a->plan);
+		has_old_data = has_old_data && cli_old_data_put_back(server, false);
 		if (has_old_data)
 		{
 			cli_files_clear_places(a->plan);
@@ -322,6 +324,7 @@ install_backup(attempt *a)
 		!cli_local_node_prepare(p, &a->local, incoming) ||
 		!cli_old_data_replace(server, a->local.scope))
 		return false;
+	a->has_new_data = a->local.scope != CLI_REPLACE_SETTINGS;
 	if (a->local.scope == CLI_REPLACE_ALL)
 		(void) chmod(server->pgdata, 0700);
 
@@ -338,15 +341,11 @@ recover(attempt *a)
 	PGconn	   *conn;
 	bool		good;
 
-	if (!cli_recovery_run(a->plan))
-	{
-		if (!cli_interrupted)
-			cli_recovery_explain(a->plan);
+	if (!cli_evidence_check_deferred(a->plan) || !cli_recovery_run(a->plan))
 		return false;
-	}
 	conn = cli_recovery_connect(a->plan);
 	good = conn != NULL && cli_recovery_report(a->plan, conn) &&
-		cli_gaps_check_reached(a->plan, conn) && cli_recovery_keep_history(a->plan, conn);
+		cli_evidence_check_reached(a->plan, conn) && cli_recovery_keep_history(a->plan, conn);
 	PQfinish(conn);
 	return good && cli_server_stop(a->server) && !cli_interrupted;
 }
@@ -499,5 +498,9 @@ cli_restore_in_place(cli_restore *p)
 	}
 	if (kept[0] != '\0')
 		cli_say("old data is kept in \"%s\"", kept);
+	for (const cli_linked_place *place = p->places; place < p->places + p->n_places; place++)
+		if (place->old[0] != '\0')
+			cli_say("old files of %s are kept in \"%s\", and the new ones are in \"%s\"",
+					place->link, place->old, place->path);
 	return form_cluster(&a) ? CLI_DONE : CLI_FAILED;
 }

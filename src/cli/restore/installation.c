@@ -238,7 +238,7 @@ run_search(const plan *p, search *s)
 		seen = c->chain.oldest;
 		good = cli_chain_read(&c->chain);
 		unseen = seen != NULL ? seen->older : c->chain.newest;
-		bytes += (uint64_t) c->chain.range.file_size;
+		bytes += c->chain.file_bytes;
 		cli_progress_show(&progress, bytes, 0);
 	}
 	cli_progress_end(&progress, good);

@@ -13,10 +13,10 @@
 #include "cli/invite.h"
 #include "cli/place.h"
 #include "cli/restore/archive.h"
+#include "cli/restore/archive_end.h"
 #include "cli/restore/files.h"
-#include "cli/restore/gaps.h"
 #include "cli/restore/isolation.h"
-#include "cli/restore/recovery.h"
+#include "cli/restore/target.h"
 #include "core/address.h"
 #include "host/net/credentials.h"
 #include "host/os/clock.h"
@@ -77,7 +77,7 @@ examine_old_data(cli_restore *p, cli_local_node *local, const char *main_file)
 	}
 	if (!cli_files_check_backup(p) || !cli_saved_read(server->pgdata, main_file, &local->own))
 		return false;
-	(void) cli_gaps_find_last(cli_server_path(server, "pg_wal", path), &local->old_wal);
+	(void) cli_archive_find_last(cli_server_path(server, "pg_wal", path), &local->old_wal);
 	local->scope = cli_server_has_file(server, CONF_AUTO_FILE) &&
 		cli_saved_get(&local->own, "mgrepl.listen_address", NULL) != NULL ?
 		CLI_REPLACE_DATA : CLI_REPLACE_ALL;
@@ -347,7 +347,7 @@ request_timeline(const cli_restore *p, const cli_local_node *local)
 	char		text[32];
 	uint32_t	distance;
 
-	if (!cli_gaps_find_last(cli_server_path(server, "pg_wal", path), &last) ||
+	if (!cli_archive_find_last(cli_server_path(server, "pg_wal", path), &last) ||
 		mg_random_bytes(&distance, sizeof(distance)) != MG_OK)
 	{
 		cli_error("could not choose a timeline: %s", strerror(errno));

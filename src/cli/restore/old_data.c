@@ -27,12 +27,13 @@
 #define SCOPE_FILE		WORK_DIR "/" SCOPE_NAME
 #define DATA_DIR		"."
 #define KEPT_PATTERN	(MG_KEPT_DIR "*")
+#define PLACE_PATTERN	(CLI_INSIDE_PLACE "*")	/* old and new links have its absolute path */
 
 /* ---- which entries ---- */
 
 static const char *const never_moved[] = {
 	".", "..", "lost+found", CLI_SERVER_LOG, WORK_DIR, INCOMING_NAME, SCOPE_NAME, KEPT_PATTERN,
-	NULL
+	PLACE_PATTERN, NULL
 };
 static const char *const settings_files[] = {CONF_AUTO_FILE, "*.signal", NULL};
 static const char *const key_files[] = {MG_OWN_KEY_FILE "*", MG_OWN_PEERS_FILE, NULL};

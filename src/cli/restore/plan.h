@@ -6,21 +6,25 @@
 
 #include "cli/effective.h"
 #include "cli/restore/saved.h"
+#include "cli/restore/wal_file.h"
 
-#define CLI_WAL_NAME_LENGTH		24
-#define CLI_WAL_TIMELINE_DIGITS	8	/* at the start of the name */
+/* The prefix of a directory in the data directory for a tablespace that has no other place */
+#define CLI_INSIDE_PLACE	"mgrepl_tablespace_"
 
-typedef struct cli_wal_name
+typedef enum cli_place_kind
 {
-	char		text[CLI_WAL_NAME_LENGTH + 1];	/* "": unknown */
-} cli_wal_name;
+	CLI_PLACE_AT_PATH = 0,		/* `path` is absent or empty */
+	CLI_PLACE_BESIDE_OLD,		/* `path` has old data, so the copy gets a directory beside it */
+	CLI_PLACE_INSIDE			/* the copy gets a directory in the data directory */
+} cli_place_kind;
 
-/* A directory outside the data directory, to which a tablespace or the WAL is copied */
+/* A directory to which a tablespace or the WAL is copied, and the link to it */
 typedef struct cli_linked_place
 {
 	char		link[64];		/* relative to the data directory */
 	char		path[CLI_PATH_MAX];
-	bool		is_beside_old;	/* `path` has the old data, and the copy needs a new directory */
+	char		old[CLI_PATH_MAX];	/* the directory with the old data, or "" */
+	cli_place_kind kind;
 	bool		existed;
 	bool		is_filled;		/* by this command */
 } cli_linked_place;
@@ -43,11 +47,13 @@ typedef struct cli_restore
 
 	/* from the backup and the archive */
 	cli_saved	saved;
-	cli_wal_name backup_start;
-	cli_wal_name archive_end;
+	cli_wal_source wal;
+	int64_t		time_us;		/* `time`, since 1970 */
+	cli_wal_name source_end;	/* the last file that the backed-up node has just archived */
+	cli_wal_name archive_end;	/* the greatest name of a file that the archive is known to have */
 
 	conf		recovery;		/* the settings that recover the server and isolate it */
-	bool		has_target;		/* otherwise recovery must reach archive_end */
+	bool		has_target;		/* otherwise recovery must reach the archive's end */
 	int			n_places;
 	cli_linked_place places[MG_TABLESPACES_MAX + 1];
 } cli_restore;

@@ -3,14 +3,10 @@
  */
 #include "cli/restore/recovery.h"
 
-#include <errno.h>
 #include <poll.h>
 #include <stdlib.h>
-#include <strings.h>
-#include <unistd.h>
 
 #include "cli/restore/files.h"
-#include "cli/restore/gaps.h"
 #include "cli/restore/isolation.h"
 #include "host/os/clock.h"
 #include "sst/data_files.h"
@@ -25,70 +21,7 @@ static const char *const copy_defaults[][2] = {
 	{"port", "5499"},
 };
 
-static const char *const targets[] = {
-	"recovery_target", "recovery_target_lsn", "recovery_target_name", "recovery_target_time",
-	"recovery_target_xid"
-};
-
 /* ---- settings ---- */
-
-bool
-cli_recovery_is_setting(const char *name)
-{
-	return strcasecmp(name, "restore_command") == 0 ||
-		strncasecmp(name, "recovery_target", strlen("recovery_target")) == 0;
-}
-
-/* The server expands "%" in the command and passes it to a shell, in the data directory. */
-static bool
-set_restore_command(cli_restore *p)
-{
-	char		command[CLI_TEXT_MAX] = "cp '";
-	char	   *archive;
-
-	if (p->archive == NULL)
-		return p->command == NULL || cli_setup_default(&p->node, "restore_command", p->command);
-	archive = realpath(p->archive, NULL);
-	if (archive == NULL || access(archive, R_OK | X_OK) != 0)
-	{
-		cli_error("could not open archive \"%s\": %s", p->archive, strerror(errno));
-		free(archive);
-		return false;
-	}
-	for (const char *c = archive; *c != '\0'; c++)
-		if (*c == '\'' || *c == '%')
-			(void) cli_append(command, sizeof(command), "%s", *c == '%' ? "%%" : "'\\''");
-		else
-			(void) cli_append(command, sizeof(command), "%c", *c);
-	free(archive);
-	return cli_append(command, sizeof(command), "'/%%f %%p") &&
-		cli_setup_default(&p->node, "restore_command", command);
-}
-
-/* The server rejects any recovery target, even an empty one, after one has been set. */
-static bool
-set_target(cli_restore *p)
-{
-	conf	   *given = &p->node.settings;
-	bool		good = (p->mark == NULL || conf_set(given, "recovery_target_name", p->mark)) &&
-		(p->time == NULL || conf_set(given, "recovery_target_time", p->time)) &&
-		conf_set(&p->recovery, "recovery_target_action", "promote") &&
-		conf_set(&p->recovery, "recovery_target_timeline", "current");
-
-	for (size_t i = 0; good && i < sizeof(targets) / sizeof(targets[0]); i++)
-	{
-		const char *value = conf_get(given, targets[i]);
-
-		if (value != NULL && value[0] != '\0')
-			p->has_target = true;
-		else
-			good = conf_set(&p->recovery, targets[i], "");
-	}
-	for (conf_setting *s = given->list; good && s < given->list + given->n; s++)
-		if (s->value != NULL && cli_recovery_is_setting(s->name))
-			good = conf_set(&p->recovery, s->name, s->value) && conf_set(given, s->name, NULL);
-	return good;
-}
 
 static bool
 separate_copy(cli_restore *p)
@@ -104,23 +37,14 @@ separate_copy(cli_restore *p)
 bool
 cli_recovery_plan(cli_restore *p)
 {
-	bool		good;
-
-	if (!set_restore_command(p) || (!p->in_place && !separate_copy(p)))
+	if (!p->in_place && !separate_copy(p))
 		return false;
-	good = set_target(p);
 
-	/* The first connection then shows that recovery has ended. */
-	if (good && (p->in_place || conf_get(&p->node.settings, "hot_standby") == NULL))
-		good = conf_set(&p->recovery, "hot_standby", "off");
-	if (!good)
-		cli_error("there are too many settings");
-	else if (conf_get(&p->recovery, "restore_command") == NULL)
-		cli_error("restore needs either --archive=DIR or --restore-command=COMMAND");
-	else if (p->has_target && p->accepts_earlier_end)
-		cli_error("--earlier-end cannot be used with a recovery target");
-	else
+	/* Without hot_standby, the first connection shows that recovery has ended. */
+	if ((!p->in_place && conf_get(&p->node.settings, "hot_standby") != NULL) ||
+		conf_set(&p->recovery, "hot_standby", "off"))
 		return true;
+	cli_error("there are too many settings");
 	return false;
 }
 
@@ -148,25 +72,6 @@ cli_recovery_run(const cli_restore *p)
 		cli_server_show_errors(server);
 	}
 	return false;
-}
-
-/* The hints are conditional because the server's messages may be in any language. */
-void
-cli_recovery_explain(const cli_restore *p)
-{
-	if (!p->has_target || !cli_gaps_check(p))
-		return;
-	cli_hint("If recovery missed its target, check that the %s, and that the archive belongs to "
-			 "the node that was backed up. An earlier target needs an earlier backup. To recover "
-			 "all that the archive has, replace the target by --earlier-end.",
-			 p->mark != NULL ? "mark was set after the backup" :
-			 "target is between the end of the backup and now");
-	if (p->source == NULL && !p->in_place)
-		cli_hint("A recent target may not be archived yet. Repeat this command with "
-				 "--source='host=HOST port=PORT' for that node. Or run psql %s"
-				 "-c 'SELECT pg_walfile_name(pg_switch_wal())' there, wait until that file is "
-				 "archived, and repeat this command.",
-				 p->time != NULL ? "-c 'SELECT pg_current_xact_id()' " : "");
 }
 
 PGconn *

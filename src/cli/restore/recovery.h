@@ -8,11 +8,8 @@
 
 #include "cli/restore/plan.h"
 
-/* Sets p->recovery and p->has_target.  The settings of recovery leave p->node.settings. */
+/* Adds the settings with which the server recovers, apart from those of target.h. */
 extern bool cli_recovery_plan(cli_restore *p);
-
-/* Is it restore_command, or a setting of the recovery target? */
-extern bool cli_recovery_is_setting(const char *name);
 
 /* Writes p->recovery and recovery.signal, and isolates the server (isolation.h). */
 extern bool cli_recovery_request(const cli_restore *p);
@@ -22,9 +19,6 @@ extern bool cli_recovery_request(const cli_restore *p);
  * the server continues.
  */
 extern bool cli_recovery_run(const cli_restore *p);
-
-/* After a failed recovery: prints why it may have missed its target, and what would help. */
-extern void cli_recovery_explain(const cli_restore *p);
 
 /* Prints the position that the server has reached.  Fails if the server reports none. */
 extern bool cli_recovery_report(const cli_restore *p, PGconn *conn);

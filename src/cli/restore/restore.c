@@ -3,6 +3,7 @@
  */
 #include <string.h>
 
+#include "cli/restore/archive.h"
 #include "cli/restore/chain.h"
 #include "cli/restore/copy.h"
 #include "cli/restore/in_place.h"
@@ -49,6 +50,8 @@ static cli_installation installation = {.until_us = INT64_MAX};
 static bool plans_installation;
 static bool lists_checkpoints;
 static int	list_count;
+static const char *fetched_name;
+static const char *fetched_to;
 
 /* Takes a value of --cluster or --dropped-group. */
 static bool
@@ -82,11 +85,9 @@ check_search_options(void)
 		cli_error("--installation needs --cluster for the query cluster and for each group");
 	else if (lists_checkpoints && (p.backup == NULL || p.archive == NULL || p.mark != NULL))
 		cli_error("--checkpoints needs --backup=DIR and --archive=DIR, and takes no mark");
-	else if (p.time != NULL && !cli_time_parse(p.time, &installation.until_us))
-		cli_error("--time: \"%s\" is not a time with a zone, such as 2027-03-01 14:30:00+00",
-				  p.time);
 	else
-		return true;
+		return p.time == NULL ||
+			cli_time_evaluate(p.node.server.bindir, NULL, p.time, &installation.until_us);
 	return false;
 }
 
@@ -118,11 +119,22 @@ check_form(void)
 	return false;
 }
 
+/* The server runs this form as its restore_command; see cli_wal_fetch_command(). */
+static int
+fetch(void)
+{
+	p.wal = (cli_wal_source) {.archive = p.archive,.command = p.command,.pgdata = ".",
+	.backup = ".",.identifier = cli_archive_identifier(".")};
+	return cli_wal_fetch(&p.wal, fetched_name, fetched_to);
+}
+
 static int
 run_restore(cli_target *target, const char *const *args)
 {
 	if (!cli_root_leave())
 		return CLI_USAGE;
+	if (fetched_name != NULL && fetched_to != NULL && (p.archive != NULL || p.command != NULL))
+		return fetch();
 	cli_setup_init(&p.node);
 	if (!check_form())
 		return cli_usage();
@@ -164,14 +176,15 @@ const cli_command cli_restore_command = {
 		{"pgdata=DIR", 'D', "the new data directory: absent or empty (in place: the node's; by "
 			"default PGDATA, else that of the only Debian cluster)",
 			.text = &cli_setup_given.pgdata},
-		{"archive=DIR", 0, "WAL archive of the node that was backed up",.text = &p.archive},
+		{"archive=DIR", 0, "WAL archive of the node that was backed up, with plain, compressed or "
+			"partial files",.text = &p.archive},
 		{"restore-command=CMD", 0, "restore_command for any other kind of archive",
 			.text = &p.command},
 		{"mark=NAME", 0, "stop at this mgrepl.mark() (default: end of the archive)",
 			.text = &p.mark},
 		{"time=TIME", 0, "stop at this time",.text = &p.time},
-		{"earlier-end", 0, "recover as far as possible, although the archive continues after a gap",
-			.flag = &p.accepts_earlier_end},
+		{"earlier-end", 0, "recover as far as possible, although the archive may have later "
+			"commits",.flag = &p.accepts_earlier_end},
 		{"source=CONNINFO", 0, "first make the node that was backed up archive its WAL; needed "
 			"for a recent mark or time",.text = &p.source},
 		{"in-place", 0, "restore the cluster, beginning with this node",.flag = &p.in_place},
@@ -190,6 +203,8 @@ const cli_command cli_restore_command = {
 			.flag = &lists_checkpoints},
 		{"count=N", 0, "how many to list (default: 1000)",
 			.number = &list_count,.min = 1,.max = CLI_CHECKPOINTS_MAX / 2},
+		{"fetch=FILE", 0, NULL,.text = &fetched_name},
+		{"fetch-to=PATH", 0, NULL,.text = &fetched_to},
 		{"listen-address=H:P", 0, "mgrepl.listen_address (default: 127.0.0.1:5799, and in place "
 			"the node's)",.take = cli_setup_take_address},
 		{.include = cli_name_options},

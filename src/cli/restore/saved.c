@@ -11,6 +11,7 @@
 #include <strings.h>
 
 #include "cli/effective.h"
+#include "cli/restore/includes.h"
 #include "sst/data_files.h"
 #include "sst/inherited_file.h"
 #include "sst/setting_table.h"
@@ -259,6 +260,48 @@ inherit_files(heir *h, bool is_same_node)
 	return write_taken(h);
 }
 
+/* Takes a setting of the backup unless the restored files give it the same value. */
+static bool
+take_if_lost(heir *h, const char *name, const char *value)
+{
+	char		saved_file[CLI_PATH_MAX];
+	mg_program	wanted;
+	mg_program	present;
+	verdict		result = ask(h->node, h->main_file, name, NULL, &present);
+
+	if (result == ACCEPTED)
+	{
+		(void) cli_server_path(&h->node->server, MG_CONFIGURATION_FILE, saved_file);
+		result = ask(h->node, saved_file, name, NULL, &wanted);
+		if (result == ACCEPTED &&
+			strcmp(mg_program_last_line(&wanted), mg_program_last_line(&present)) == 0)
+			return true;
+	}
+	return result != NO_ANSWER && take(h, name, value);
+}
+
+/*
+ * The backup's postgresql.conf can include files that it does not contain.  Their settings go to
+ * its end, because an included file may have overridden any of its lines.
+ */
+static bool
+cover_includes(heir *h, bool is_same_node)
+{
+	const conf *files = &h->saved->files;
+	const cli_server *server = &h->node->server;
+	bool		leads_outside;
+
+	if (!cli_server_has_file(server, MG_CONFIGURATION_FILE))
+		return true;			/* release 1.6 or earlier */
+	if (!cli_includes_repair(server, &leads_outside))
+		return false;
+	(void) cli_effective_file(server, h->main_file);
+	for (const conf_setting *s = files->list; leads_outside && s < files->list + files->n; s++)
+		if (is_taken(s->name, is_same_node) && !take_if_lost(h, s->name, s->value))
+			return false;
+	return h->taken.n == 0 || conf_write_file(server->pgdata, "postgresql.conf", &h->taken);
+}
+
 bool
 cli_saved_install(const cli_saved *saved, bool is_same_node, cli_setup *node)
 {
@@ -273,6 +316,8 @@ cli_saved_install(const cli_saved *saved, bool is_same_node, cli_setup *node)
 			good = good && cli_setup_default(node, s->name, s->value);
 	if (good && (is_debian || !conf_has_main_file(node->server.pgdata)))
 		good = inherit_files(&h, is_same_node);
+	else if (good)
+		good = cover_includes(&h, is_same_node);
 	good = good && conf_make_own(node->server.pgdata, &node->settings, LOG_DIRECTORY, is_debian);
 
 	/* Only a Debian cluster has files of its own, which can override the backup's values. */

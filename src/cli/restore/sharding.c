@@ -195,19 +195,12 @@ is_first_of_cluster(const cli_sharding *sharding, const cli_group *group)
 }
 
 void
-cli_sharding_explain_backup(const cli_sharding *sharding, const char *directory)
+cli_sharding_print_backups(const cli_sharding *sharding, const char *directory)
 {
 	int			len = (int) strlen(directory);
 
-	if (sharding->has_shards)
-		cli_say("This cluster is a node group. Back up its query cluster and the other groups "
-				"too.");
-	if (sharding->n_groups == 0)
-		return;
 	while (len > 1 && directory[len - 1] == '/')
 		len--;
-	cli_error("warning: this backup has no rows of sharded tables, and is incomplete without a "
-			  "backup of each node group");
 	for (const cli_group *g = sharding->groups; g < sharding->groups + sharding->n_groups; g++)
 	{
 		char		target[2 * CLI_PATH_MAX];

@@ -49,8 +49,8 @@ extern char *cli_sharding_read_label(const char *backup);
 extern void cli_sharding_put_word(FILE *to, const char *word);
 extern char *cli_sharding_take_word(char **line);
 
-/* After a backup into `directory`: says what it lacks, and prints the commands for the rest. */
-extern void cli_sharding_explain_backup(const cli_sharding *sharding, const char *directory);
+/* For a backup into `directory`: prints the commands that back up the groups. */
+extern void cli_sharding_print_backups(const cli_sharding *sharding, const char *directory);
 
 /* Before a restore: warns if the backup has only a part of an installation.  `mark` can be NULL. */
 extern void cli_sharding_warn_of_restore(const char *backup, const char *mark);

@@ -13,6 +13,7 @@
 #include "cli/restore/password.h"
 #include "cli/restore/recovery.h"
 #include "cli/restore/sharding.h"
+#include "cli/restore/target.h"
 #include "core/address.h"
 #include "host/net/credentials.h"
 #include "sst/settings.h"

@@ -9,7 +9,8 @@
 
 #include <string.h>
 
-#define PAGE_BYTES_MAX			65536
+#include "catalog/pg_control.h"
+
 #define SHORT_HEADER_BYTES		24
 #define CONTINUES_RECORD		0x0001	/* XLP_FIRST_IS_CONTRECORD */
 #define ABANDONS_RECORD			0x0004	/* XLP_FIRST_IS_OVERWRITE_CONTRECORD */
@@ -17,32 +18,17 @@
 #define PAGE_MAGIC_OF_18		0xD118	/* XLOG_PAGE_MAGIC, which grows with each version */
 
 #define RM_XLOG					0
-#define XLOG_SWITCH				0x40
-#define XLOG_BACKUP_END			0x50
-#define XLOG_RESTORE_POINT		0x70
 #define RM_XACT					1
 #define XACT_COMMIT				0x00
+#define XACT_ABORT				0x20
 #define XACT_COMMIT_PREPARED	0x30
+#define XACT_ABORT_PREPARED		0x40
 
 #define ID_DATA_LONG			254
 #define ID_ORIGIN				253
 #define ID_TOPLEVEL_XID			252
 
 #define POSTGRES_EPOCH_US		INT64_C(946684800000000)
-
-/* The fields after the first SHORT_HEADER_BYTES exist only on the first page of a file. */
-typedef struct page_header
-{
-	uint16_t	magic;
-	uint16_t	info;
-	uint32_t	timeline;
-	uint64_t	position;
-	uint32_t	remaining;		/* bytes of a record that began on an earlier page */
-	uint32_t	padding;
-	int64_t		identifier;
-	uint32_t	file_bytes;
-	uint32_t	page_bytes;
-} page_header;
 
 typedef struct record_header
 {
@@ -58,7 +44,8 @@ typedef struct record_header
 /* The record that is being read.  Its first bytes are enough to interpret it. */
 typedef struct record
 {
-	uint8_t		start[128];
+	uint8_t		start[192];
+	uint64_t	position;
 	uint32_t	read;
 	uint32_t	remaining;		/* 0: there is no such record */
 	uint32_t	crc;			/* of the bytes after the header */
@@ -68,9 +55,7 @@ typedef enum outcome
 {
 	GOES_ON = 0,
 	ENDED,
-	DAMAGED,
-	UNUSED,						/* the file does not begin with the page of its position */
-	FAILED						/* reported */
+	DAMAGED
 } outcome;
 
 /* Returns the main data of a record without block references. */
@@ -86,32 +71,70 @@ main_data(const record *r)
 	return at + 1 + (*at == ID_DATA_LONG ? sizeof(uint32_t) : sizeof(uint8_t));
 }
 
+/* Sets the kind of a record that is of interest. */
+static bool
+find_kind(const record_header *header, cli_wal_kind *kind)
+{
+	static const struct
+	{
+		uint8_t		manager;
+		uint8_t		info;
+		cli_wal_kind kind;
+	}			kinds[] = {
+		{RM_XACT, XACT_COMMIT, CLI_WAL_COMMIT},
+		{RM_XACT, XACT_COMMIT_PREPARED, CLI_WAL_COMMIT},
+		{RM_XACT, XACT_ABORT, CLI_WAL_ABORT},
+		{RM_XACT, XACT_ABORT_PREPARED, CLI_WAL_ABORT},
+		{RM_XLOG, XLOG_RESTORE_POINT, CLI_WAL_MARK},
+		{RM_XLOG, XLOG_CHECKPOINT_ONLINE, CLI_WAL_CHECKPOINT},
+		{RM_XLOG, XLOG_CHECKPOINT_SHUTDOWN, CLI_WAL_CHECKPOINT},
+		{RM_XLOG, XLOG_BACKUP_END, CLI_WAL_BACKUP_END},
+	};
+	int			info = header->info & (header->manager == RM_XACT ? 0x70 : 0xF0);
+
+	for (size_t i = 0; i < lengthof(kinds); i++)
+		if (kinds[i].manager == header->manager && kinds[i].info == info)
+		{
+			*kind = kinds[i].kind;
+			return true;
+		}
+	return false;
+}
+
+/* The layout of a checkpoint depends on the version, and its size tells the layouts apart. */
+static int64_t
+checkpoint_time_us(const record *r)
+{
+	CheckPoint	checkpoint;
+
+	if ((size_t) (main_data(r) - r->start) + sizeof(checkpoint) != r->read)
+		return 0;
+	memcpy(&checkpoint, main_data(r), sizeof(checkpoint));
+	return checkpoint.time * INT64_C(1000000);
+}
+
 /* Checks a complete record, and visits it if it is of interest. */
 static outcome
-finish_record(const cli_wal_scan *scan, const record *r)
+finish_record(cli_wal_scan *scan, const record *r)
 {
 	record_header header;
-	cli_wal_record found = {0};
+	cli_wal_record found = {.position = r->position};
 	char		name[CLI_MARK_BYTES] = "";
 	uint64_t	first_field;
-	int			info;
 
 	memcpy(&header, r->start, sizeof(header));
-	if (mg_crc32c(r->crc, r->start, offsetof(record_header, crc)) != header.crc)
+	if (mg_crc32c(r->crc, r->start, offsetof(record_header, crc)) != header.crc ||
+		(scan->last_record != 0 && header.previous != scan->last_record))
 		return DAMAGED;
-	info = header.info & (header.manager == RM_XACT ? 0x70 : 0xF0);
-	if (header.manager == RM_XACT && (info == XACT_COMMIT || info == XACT_COMMIT_PREPARED))
-		found.kind = CLI_WAL_COMMIT;
-	else if (header.manager == RM_XLOG && info == XLOG_RESTORE_POINT)
-		found.kind = CLI_WAL_MARK;
-	else if (header.manager == RM_XLOG && info == XLOG_BACKUP_END)
-		found.kind = CLI_WAL_BACKUP_END;
-	else
-		return header.manager == RM_XLOG && info == XLOG_SWITCH ? ENDED : GOES_ON;
+	scan->last_record = r->position;
+	if (scan->visit == NULL || !find_kind(&header, &found.kind))
+		return header.manager == RM_XLOG && (header.info & 0xF0) == XLOG_SWITCH ? ENDED : GOES_ON;
 
 	memcpy(&first_field, main_data(r), sizeof(first_field));
 	if (found.kind == CLI_WAL_BACKUP_END)
 		found.backup_start = first_field;
+	else if (found.kind == CLI_WAL_CHECKPOINT)
+		found.time_us = checkpoint_time_us(r);
 	else
 		found.time_us = (int64_t) (first_field + POSTGRES_EPOCH_US);
 	if (found.kind == CLI_WAL_MARK)
@@ -122,7 +145,7 @@ finish_record(const cli_wal_scan *scan, const record *r)
 
 /* Adds the part of the record that this page has, and advances `at` to the next record. */
 static outcome
-continue_record(const cli_wal_scan *scan, record *r, const uint8_t *page, uint32_t page_bytes,
+continue_record(cli_wal_scan *scan, record *r, const uint8_t *page, uint32_t page_bytes,
 				uint32_t *at)
 {
 	uint32_t	n = r->remaining < page_bytes - *at ? r->remaining : page_bytes - *at;
@@ -160,18 +183,18 @@ skip_record(uint32_t remaining, const uint8_t *page, uint32_t page_bytes, uint32
 
 /* Returns true if the page replaces the rest of a record that a crash has cut short. */
 static bool
-abandons_record(const page_header *header)
+abandons_record(const cli_wal_page *header)
 {
 	return header->info &
 		(header->magic > PAGE_MAGIC_OF_18 ? ABANDONS_RECORD : ABANDONS_RECORD_UP_TO_18);
 }
 
-/* Reads the records of a page from offset `at`.  With `only_rest`, it begins no new one. */
+/* Reads the records of a page from offset `*at`.  With `only_rest`, it begins no new one. */
 static outcome
-scan_page(const cli_wal_scan *scan, record *r, const uint8_t *page, uint32_t page_bytes,
-		  uint32_t at, bool only_rest)
+scan_page(cli_wal_scan *scan, record *r, const uint8_t *page, uint32_t page_bytes,
+		  uint32_t *at, bool only_rest)
 {
-	page_header header;
+	cli_wal_page header;
 	outcome		result = GOES_ON;
 
 	memcpy(&header, page, sizeof(header));
@@ -179,96 +202,69 @@ scan_page(const cli_wal_scan *scan, record *r, const uint8_t *page, uint32_t pag
 		r->remaining = 0;
 	else if (r->remaining > 0)
 		result = (header.info & CONTINUES_RECORD) && header.remaining == r->remaining ?
-			continue_record(scan, r, page, page_bytes, &at) : DAMAGED;
+			continue_record(scan, r, page, page_bytes, at) : DAMAGED;
 	else if (header.info & CONTINUES_RECORD)
-		result = skip_record(header.remaining, page, page_bytes, &at);
+		result = skip_record(header.remaining, page, page_bytes, at);
 
 	if (only_rest)
 		return result == GOES_ON && r->remaining == 0 ? ENDED : result;
-	while (result == GOES_ON && at < page_bytes)
+	while (result == GOES_ON && *at < page_bytes)
 	{
-		*r = (record) {.read = 0};
-		memcpy(&r->remaining, page + at, sizeof(r->remaining));
+		*r = (record) {.position = header.position + *at};
+		memcpy(&r->remaining, page + *at, sizeof(r->remaining));
 		result = r->remaining < sizeof(record_header) ? DAMAGED :
-			continue_record(scan, r, page, page_bytes, &at);
+			continue_record(scan, r, page, page_bytes, at);
 	}
 	return result;
 }
 
-/* Reads the pages of an open file, after checking that they belong at its position. */
+/* Checks the pages of a file.  Sets `*reached` to the offset up to which it has read. */
 static outcome
-scan_pages(const cli_wal_scan *scan, record *r, FILE *file, cli_wal_name name, bool only_rest)
+scan_pages(cli_wal_scan *scan, record *r, const cli_wal_file *file, bool only_rest, size_t *reached)
 {
-	static uint8_t page[PAGE_BYTES_MAX];
-	uint64_t	position = cli_gaps_position(name, scan->range->file_size);
-	page_header first;
+	const cli_wal_page *first = &file->first;
 	outcome		result = GOES_ON;
 
-	if (fread(&first, sizeof(first), 1, file) != 1 || first.position != position ||
-		first.page_bytes < 1024 || first.page_bytes > PAGE_BYTES_MAX || first.page_bytes % 8 != 0 ||
-		fseek(file, 0, SEEK_SET) != 0)
-		return UNUSED;
-	if (first.identifier != scan->identifier)
+	for (size_t start = 0; result == GOES_ON && start < first->file_bytes;
+		 start += first->page_bytes)
 	{
-		cli_error("archive \"%s\" does not belong to the node of backup \"%s\"",
-				  scan->range->archive, scan->range->backup);
-		cli_hint("WAL file %s has another system identifier.", name.text);
-		return FAILED;
-	}
-	for (off_t at = 0; result == GOES_ON && at < scan->range->file_size; at += first.page_bytes)
-	{
-		page_header header;
+		cli_wal_page header;
+		uint32_t	at = start == 0 ? sizeof(cli_wal_page) : SHORT_HEADER_BYTES;
 
-		if (fread(page, first.page_bytes, 1, file) != 1)
-			return DAMAGED;
-		memcpy(&header, page, sizeof(header));
-		if (header.magic != first.magic || header.position != position + (uint64_t) at)
-			return DAMAGED;
-		result = scan_page(scan, r, page, first.page_bytes,
-						   at == 0 ? sizeof(page_header) : SHORT_HEADER_BYTES, only_rest);
+		memcpy(&header, file->bytes + start, sizeof(header));
+		result = header.magic != first->magic || header.position != first->position + start ?
+			DAMAGED : scan_page(scan, r, file->bytes + start, first->page_bytes, &at, only_rest);
+		*reached = start + at;
 	}
 	return result;
 }
 
-static outcome
-scan_file(const cli_wal_scan *scan, record *r, cli_wal_name name, bool only_rest)
-{
-	char		path[CLI_WAL_PATH_BYTES];
-	FILE	   *file = fopen(cli_gaps_path(scan->range, name, path), "re");
-	outcome		result = file != NULL ? scan_pages(scan, r, file, name, only_rest) : FAILED;
-
-	if (file == NULL || ferror(file))
-	{
-		cli_error("could not read file \"%s\": %m", path);
-		result = FAILED;
-	}
-	if (file != NULL)
-		fclose(file);
-	return result;
-}
-
-bool
+cli_wal_state
 cli_wal_scan_file(cli_wal_scan *scan, cli_wal_name name)
 {
-	const cli_wal_range *range = scan->range;
+	cli_wal_file *file = &scan->source->last;
 	record		r = {.remaining = 0};
-	outcome		result = scan_file(scan, &r, name, false);
+	outcome		result;
+	size_t		reached = 0;
+	bool		only_rest = false;
 
-	while (result == GOES_ON && r.remaining > 0 && strcmp(name.text, range->last.text) != 0)
+	do
 	{
-		name = cli_gaps_neighbor(name, 1, range->file_size);
-		result = scan_file(scan, &r, name, true);
-	}
-	if (result != DAMAGED && result != UNUSED)
-		return result != FAILED;
-	if (strcmp(name.text, range->last.text) == 0)
-	{
-		scan->ends_early = true;
-		scan->last_is_unused = result == UNUSED;
-		return true;
-	}
-	cli_error("WAL file %s of archive \"%s\" is damaged", name.text, range->archive);
-	cli_hint("Use another node's backup and archive. To give up all later commits, move the file "
-			 "out of the archive.");
-	return false;
+		if (cli_wal_read(scan->source, name)->state != CLI_WAL_READ &&
+			!(scan->is_lenient && file->first.file_bytes > 0))
+			return file->state;
+		result = scan_pages(scan, &r, file, only_rest, &reached);
+		name = cli_wal_neighbor(name, 1, file->first.file_bytes);
+		only_rest = true;
+	} while (result == GOES_ON && r.remaining > 0);
+	if (result != DAMAGED)
+		return CLI_WAL_READ;
+
+	/* A partial file can end at any byte, but has nothing after the record that is cut off. */
+	if (file->is_partial && file->used <= reached)
+		return CLI_WAL_OPEN_END;
+	snprintf(file->problem, sizeof(file->problem),
+			 "WAL file %s is damaged: it has no valid record near byte %zu", file->name.text,
+			 reached);
+	return CLI_WAL_DAMAGED;
 }

@@ -11,20 +11,29 @@
 
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
+#include "fmgr.h"
+#include "miscadmin.h"
 #include "storage/fd.h"
+#include "utils/builtins.h"
 #include "utils/timestamp.h"
 
 #include "core/buf.h"
 #include "host/os/statefile.h"
 #include "pg/backup/last_backup.h"
+#include "sst/backup_name.h"
 #include "sst/donor.h"
 
 #define RECORD_FILE			"pgsql_tmp.mgrepl_last_backup"
 #define RECORD_VERSION		1
 #define RECORD_BYTES_MAX	256
 
+/* A state file with the name of the backup that was confirmed last */
+#define CONFIRMED_FILE		"pgsql_tmp.mgrepl_confirmed_backup"
+
 /* A backup history file has one label of up to MAXPGPATH bytes, and some short lines. */
 #define HISTORY_BYTES_MAX	(2 * MAXPGPATH)
+
+PG_FUNCTION_INFO_V1(mgrepl_confirm_backup);
 
 static struct
 {
@@ -80,11 +89,51 @@ save_record(void)
 	mg_buf_free(&bytes);
 }
 
+/* ---- confirmations ---- */
+
+Datum
+mgrepl_confirm_backup(PG_FUNCTION_ARGS)
+{
+	char	   *name = text_to_cstring(PG_GETARG_TEXT_PP(0));
+
+	if (!has_rolreplication(GetUserId()))
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("permission denied to confirm a backup"),
+				 errhint("Use a role with the REPLICATION attribute.")));
+	if (strlen(name) >= MG_BACKUP_NAME_BYTES)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("the name of the backup is too long"),
+				 errhint("Only mgreplctl backup needs this function.")));
+	if (mg_statefile_write(CONFIRMED_FILE, name, strlen(name)) != MG_OK)
+		ereport(ERROR,
+				(errcode_for_file_access(),
+				 errmsg("could not write file \"%s\": %m", CONFIRMED_FILE),
+				 errhint("Check the disk of the data directory.")));
+	PG_RETURN_VOID();
+}
+
+/* Does this backup history file describe a backup of mgreplctl that has not succeeded yet? */
+static bool
+awaits_confirmation(const char *history)
+{
+	const char *line = strstr(history, "\nLABEL: " MG_BACKUP_NAME_PREFIX);
+	char		name[MG_BACKUP_NAME_BYTES];
+	size_t		len;
+
+	return line != NULL &&
+		(mg_statefile_read(CONFIRMED_FILE, name, sizeof(name), &len) != MG_OK ||
+		 len <= strlen(MG_BACKUP_NAME_PREFIX) ||
+		 strncmp(line + strlen("\nLABEL: "), name, len) != 0);
+}
+
 /* ---- backup history files ---- */
 
 /*
  * Reads the backup that a history file describes.  Returns false if the file is gone or still
- * incomplete, or if it describes a state transfer, whose copy becomes another node.
+ * incomplete, if the backup may yet fail, or if it is a state transfer, whose copy becomes another
+ * node.
  */
 static bool
 read_history_file(const char *name, MgLastBackup *backup)
@@ -104,7 +153,7 @@ read_history_file(const char *name, MgLastBackup *backup)
 	if (sscanf(name, "%08X", &backup->timeline) != 1 ||
 		sscanf(text, "START WAL LOCATION: %X/%X", &high, &low) != 2 ||
 		strstr(text, "\nSTOP TIMELINE: ") == NULL ||
-		strstr(text, "\nLABEL: " MG_TRANSFER_LABEL) != NULL)
+		strstr(text, "\nLABEL: " MG_TRANSFER_LABEL) != NULL || awaits_confirmation(text))
 		return false;
 	backup->start = (uint64) high << 32 | low;
 	backup->ended_at = time_t_to_timestamptz(st.st_mtime);

@@ -3,6 +3,9 @@
  *
  * The record is a file in the data directory.  It outlasts a state transfer, and base backups omit
  * it.  Only the notifier may call these functions.  They log failures, and raise no error.
+ *
+ * A backup of mgreplctl counts only after the SQL function mgrepl.confirm_backup() has got its name
+ * (sst/backup_name.h).  Other tools do not report a failure after the end of their copy.
  */
 #ifndef MGREPL_BACKUP_LAST_BACKUP_H
 #define MGREPL_BACKUP_LAST_BACKUP_H

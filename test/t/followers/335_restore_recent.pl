@@ -69,8 +69,15 @@ restores([ '--mark=recent', $source{2}, '--timeout=1' ],
 $c->resume(2);
 $c->sql(2, 'DELETE FROM t');
 
-restores(['--mark=recent'], 1, qr/recovery ended before.*--source.*pg_switch_wal/s,
+restores(['--mark=recent'], 5, qr/has no mark "recent".*--source.*pg_switch_wal/s,
 	'without --source, the error explains how to archive the mark');
+restores(['--time=2001-02-03 04:05 PM JST'], 5, qr/2001-02-03 07:05:00\S+ is before the end of the backup/,
+	'a time before the backup is refused');
+restores(['--time=2027-02-30 12:00:00+00'], 5, qr/is not a time: .*out of range/,
+	'... and so is one that does not exist');
+ok(!-e "$dir/copy", '... before anything is copied');
+restores(['--set=recovery_target_xid=4000000000'], 1, qr/recovery ended before/,
+	'the server reports another kind of target that it has missed');
 is_deeply([ glob "$dir/copy/* $dir/copy.*" ], ["$dir/copy/server.log"], '... and only the log remains');
 
 append_to_file("$dir/copy/notes", 'keep');
@@ -87,7 +94,7 @@ is(read_and_remove_copy(), '{1}', '... with the deleted row');
 append_to_file("$dir/gate", '');
 sysopen my $gate, "$dir/gate", Fcntl::O_RDONLY or die "$dir/gate: $!\n";
 flock $gate, Fcntl::LOCK_EX or die "$dir/gate: $!\n";
-my $blocked = "case %f in *.history) ;; *) flock $dir/gate true; esac";
+my $blocked = "case %p in pg_wal/RECOVERYXLOG) flock $dir/gate true; esac";
 my $said = '';
 my $slow = IPC::Run::start(
 	[ 'mgreplctl', @restore, '--mark=recent', "--set=restore_command=$blocked; cp $dir/archive/%f %p" ],
@@ -106,7 +113,7 @@ system_or_bail('rm', '-rf', "$dir/copy", "$dir/copy.space");
 
 append_to_file("$dir/space/notes", 'keep');
 my @indirect = map { s{/copy[.]space$}{/copy/../space}r } @restore;
-like(MgCluster::tool('', @indirect, '--mark=missing')->{err},
+like(MgCluster::tool('', @indirect, '--mark=recent')->{err},
 	qr/is not empty/, 'a used directory is refused when its path leads through the copy');
 ok(-e "$dir/space/notes", '... and keeps its files');
 
@@ -128,9 +135,16 @@ my %later = (
 for my $cause (sort keys %later)
 {
 	append_to_file("$dir/archive/$later{$cause}", 'WAL');
-	restores([], 5, qr/cannot reach the end.*names $later{$cause} or a later.*--earlier-end/s,
+	restores([], 5, qr/cannot reach the end.*continues to $later{$cause}.*Use a backup.*--earlier-end/s,
 		"after $cause, restore names the backup that it needs");
+	unlink "$dir/archive/$later{$cause}";
 }
+append_to_file("$dir/archive/README", "A text holds no WAL.\n");
+append_to_file("$dir/archive/tuesday.tar", "\0");
+restores([], 5, qr/"tuesday.tar" may contain WAL.*--earlier-end/s, 'an unknown file may have later WAL');
+restores(["--set=restore_command=cp $dir/archive/%f %p"], 5, qr/cannot tell the end.*--earlier-end/s,
+	'... and so may the archive of a command');
+restores(["--archive=$dir/space"], 5, qr/has no WAL of this backup/, 'another directory is refused');
 restores(['--earlier-end'], 0, qr/GTID/, '--earlier-end accepts that');
 is(read_and_remove_copy(), '{2}', '... and recovers what it can');
 

@@ -63,7 +63,7 @@ must('join', invite('a', 'b'), options('b'), archiving('b'), qw(--set=work_mem=6
 must('join', invite('a', 'c'), options('c'), qw(-- --no-sync));
 mkdir "$dir/space" or BAIL_OUT("space: $!");
 sql('a', 'SET mgrepl.replicate = off', "CREATE TABLESPACE space LOCATION '$dir/space'");
-back_up('a', '-T', "$dir/space=$dir/a.space");
+back_up('a');
 ctl('b', qw(rotate-password -d postgres));
 sql('b', 'INSERT INTO t VALUES (2)', q{SELECT mgrepl.mark('good')}, 'DELETE FROM t', 'INSERT INTO t VALUES (9)');
 my $identifier_of_a = sql('a', $identifier);
@@ -94,9 +94,11 @@ ends(restore('a', 'absent', '--mark=good'), 5, qr/undoing a restore that did not
 is(sql('a', $rows), '9', '... without a stop of the server');
 
 my $settings = slurp_file(data('a') . '/postgresql.auto.conf');
-ends(restore('a', 'a', '--mark=never'), 1,
-	qr/"b" is closed.*"c" is open again.*recovery ended before.*--earlier-end.*was not replaced/s,
-	'a missed target is an error');
+ends(restore('a', 'a', '--mark=never'), 5, qr/\A(?!.*is closed).*has no mark.*--earlier-end/s,
+	'a missing mark is noticed before any node is closed');
+ends(restore('a', 'a', '--set=recovery_target_xid=4000000000'), 1,
+	qr/"b" is closed.*"c" is open again.*recovery ended before.*was not replaced/s,
+	'a failed recovery is an error');
 is(join('', map { serves($_) } qw(a b c)), '999', '... after which all nodes serve the old data');
 is(slurp_file(data('a') . '/postgresql.auto.conf'), $settings, '... with the old settings');
 is_deeply([ glob(data('a') . '/pgsql_tmp.mgrepl_{kept,rest}*'), glob("$dir/space.*") ], [],

@@ -79,7 +79,8 @@ MgSteps::check(prepare => \&prepare, after_failure => \&after_failure, after_suc
 
 # A killed command cannot undo anything, so the next one does.
 subtest 'a kill during recovery' => sub {
-	my $blocked = "--set=restore_command=touch $dir/recovering; flock $dir/gate false";
+	my $blocked = "--set=restore_command=case %p in pg_wal/*) touch $dir/recovering; "
+	  . "flock $dir/gate false ;; *) cp $dir/archive/%f %p; esac";
 	open(my $gate, '>', "$dir/gate") or die "gate: $!";
 	flock($gate, LOCK_EX) or die "gate: $!";
 	my $run = IPC::Run::start([ prepare(), $blocked ], '>&', \my $output);

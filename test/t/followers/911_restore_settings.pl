@@ -51,7 +51,8 @@ exec pg_ctl -s -D '${\ data('copy')}' -l '$dir/copy.log' \\
 chmod oct 755, "$dir/bin/pg_ctlcluster";
 local $ENV{PATH} = "$dir/bin:$ENV{PATH}";
 
-ends([ 'restore', "--backup=$dir/backup", "--archive=$dir/archive", @options ],
+ends([ 'restore', "--backup=$dir/backup", "--archive=$dir/archive", @options,
+		'--source=host=' . sockets() . ' port=' . port('a') ],
 	0, qr/lock_timeout = '1800000' of this server is kept, but the backup has '2400000'/,
 	"restore reports a value in the server's conf.d");
 is(sql('copy', map { "SHOW $_" } qw(timezone ssl_min_protocol_version lock_timeout mgrepl.segment)),

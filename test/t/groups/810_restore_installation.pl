@@ -6,7 +6,7 @@ use warnings;
 use File::Copy ();
 use MgInstallation qw(backup_of archive_of cluster_option create add_group back_up checkpoint
   archive_all commands_in run_on);
-use MgJoin qw(ends must sql stop);
+use MgJoin qw(ends must port sockets sql stop);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -79,9 +79,10 @@ sql('q', 'CREATE TABLE account (id int PRIMARY KEY, balance int)',
 	'INSERT INTO account SELECT generate_series(1, 20), 1000');
 
 # ---- backups ----
+ends([ qw(backup -h), sockets(), '-p', port('q'), '--target=' . backup_of('q') ],
+	5, qr/no rows of sharded tables.*--groups-backed-up/s, 'a query node alone is not backed up');
 my $result = back_up('q');
-like("$result->{exit} $result->{err}", qr/^0 .*warning: this backup .* is incomplete without/,
-	'the backup of a query node warns that it is incomplete');
+is($result->{exit}, 0, '... but with its groups');
 my @backups = commands_in($result->{out});
 is(scalar @backups, 2, '... and prints a command for each group');
 like(run_on('a', "$backups[0] -- --no-sync"), qr/This cluster is a node group/, 'a group names its part');

@@ -41,7 +41,7 @@ like(back_up('q')->{out}, qr/group "b" of database "my shop".*group "a" of datab
 sql('q', 'CREATE ROLE copier LOGIN REPLICATION IN ROLE mgrepl_admin',
 	'REVOKE CONNECT ON DATABASE "my shop" FROM PUBLIC');
 $result = MgCluster::tool('', 'backup', '-h', sockets(), '-p', port('q'), '-U', 'copier',
-	'--target=' . backup_of('blind'), qw(-- --no-sync));
+	'--target=' . backup_of('blind'), qw(--groups-backed-up -- --no-sync));
 like("$result->{exit} $result->{err}$result->{out}",
 	qr/^0 .*could not check database "my shop".*\nUNCHECKED: my%20shop\n/s,
 	'a database that cannot be checked is reported and recorded');

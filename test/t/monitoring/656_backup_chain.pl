@@ -54,6 +54,17 @@ unlike(tool(2, 'status'), qr/backup chain/, 'status shows no chains');
 $c->alter_system(1, archive_command => $archiving);
 chain_is('no_backup backup_needed', 'an archive needs a base backup');
 like(tool(2, 'doctor'), qr/^n1: it needs a new base backup: no base backup/m, 'doctor asks for it');
+
+# The server has ended this backup, but its client fails.
+mkdir "$dir/bin" or BAIL_OUT("bin: $!");
+append_to_file("$dir/bin/pg_basebackup", qq{#!/bin/sh\npg_basebackup "\$@"\nexit 1\n});
+chmod oct 755, "$dir/bin/pg_basebackup";
+my $failed = MgCluster::tool('', 'backup', '-d', $c->node(1)->connstr('postgres'),
+	"--target=$dir/backup", "--bindir=$dir/bin", qw(-- --no-sync));
+ok($failed->{exit} == 1 && !-e "$dir/backup", 'a failed backup is removed');
+$c->node(1)->restart;    # so that the chain is examined after the failure
+$c->wait_synced(1);
+chain_is('no_backup backup_needed', '... and does not count');
 tool(1, 'backup', "--target=$dir/backup");
 chain_is('continuous', 'mgreplctl backup starts the chain');
 like(tool(2, 'status'), qr/^n1 +continuous +\d{4}-\S+ \S+ .*\nn2 +off/m, 'status shows both chains');

@@ -152,8 +152,7 @@ is(sql('a', 'SELECT state FROM mgrepl.backup_chains WHERE is_self'), 'no_backup'
 mkdir "$dir/space" or BAIL_OUT("space: $!");
 sql('a', 'SET mgrepl.replicate = off', "CREATE TABLESPACE space LOCATION '$dir/space'");
 ends(
-	run_on('a', 'mgreplctl', 'backup', session('a'), "--target=$dir/backup",
-		'--', '--no-sync', '-T', "$dir/space=$dir/backup.space"),
+	run_on('a', 'mgreplctl', 'backup', session('a'), "--target=$dir/backup", '--', '--no-sync'),
 	0, qr/^GTID/m, 'a backup');
 sql('b', 'INSERT INTO t VALUES (2)');
 my $gtid = sql('a', q{SELECT mgrepl.mark('it''s here')});
@@ -162,14 +161,12 @@ my $last = sql('a', 'SELECT pg_walfile_name(pg_switch_wal())');
 MgCluster::wait_for('the archive', sub { -e "$dir/a/pg_wal/archive_status/$last.done" });
 
 my @restore = ('mgreplctl', 'restore', "--backup=$dir/backup", "--archive=$archive");
-ends(run_on('copy', @restore, place('copy')), 5, qr/--tablespace-mapping=/,
-	"restore does not recover into the backup's tablespace");
-ends(run_on('copy', @restore, "--pgdata=$dir/a"), 5, qr/is not empty/, '... or over a live node');
-ends(run_on('late', @restore, place('late'), '--mark=never', '-T', "$dir/backup.space=$dir/late.space"),
-	1, qr/recovery ended before configured recovery target/, 'an unknown mark is reported');
-ends(
-	run_on('copy', @restore, place('copy'), "--mark=it's here", '-T', "$dir/backup.space=$dir/copy.space"),
+ends(run_on('copy', @restore, "--pgdata=$dir/a"), 5, qr/is not empty/, 'restore spares a live node');
+ends(run_on('late', @restore, place('late'), '--mark=never'),
+	5, qr/has no mark "never"/, 'an unknown mark is reported');
+ends(run_on('copy', @restore, place('copy'), "--mark=it's here", '-T', "$dir/space=$dir/copy.space"),
 	0, qr/^GTID: \Q$gtid\E$/m, 'restore stops at the mark');
+ok(scalar(() = glob "$dir/copy.space/PG_*"), '... with the tablespace at its mapping');
 is(sql('copy', 'SET mgrepl.dirty_reads = on', 'SELECT count(*) FROM t'), 2, '... with the deleted rows');
 is(sql('copy', 'SHOW archive_mode', 'SHOW mgrepl.gcache_dir', 'SELECT count(*) FROM mgrepl.members'),
 	"off\npgsql_tmp.mgrepl\n0", '... outside the cluster');
