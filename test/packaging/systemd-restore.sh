@@ -6,6 +6,7 @@
 # restore and without the backup.
 
 archivers=(1 2)
+archive_command='test ! -f /srv/archive/%f.gz && gzip -1 <%p >/srv/archive/%f.gz'
 backups=0
 rows="SELECT node, n FROM load UNION ALL SELECT md5(string_agg(id::text, ',' ORDER BY id)), 0 FROM t"
 
@@ -18,8 +19,14 @@ set_up_archive()
 {
 	restarts_in_place "$1" "sudo install -d -o postgres -g postgres -m 700 /srv/{archive,backups}
 		sudo -u postgres psql -c 'ALTER SYSTEM SET archive_mode = on' \
-			-c \"ALTER SYSTEM SET archive_command = 'test ! -f /srv/archive/%f && cp %p /srv/archive/%f'\"
+			-c \"ALTER SYSTEM SET archive_command = '$archive_command'\"
 		sudo mgreplctl restart"
+}
+
+create_tablespace()
+{
+	on "$1" 'sudo install -d -o postgres -g postgres -m 700 /var/lib/postgresql/fast' &&
+		sql "$1" "CREATE TABLESPACE fast LOCATION '/var/lib/postgresql/fast'"
 }
 
 take_backups()
@@ -114,7 +121,8 @@ has_expected_rows()
 	local n
 
 	for n in "${machines[@]}"; do
-		serves "$n" && sql "$n" "$rows" | sort | diff "$work/expected" - || return
+		serves "$n" && sql "$n" "$rows" | sort | diff "$work/expected" - &&
+			prints t sql "$n" "SELECT pg_relation_filepath('load') ~ '^pg_tblspc'" || return
 	done
 	prints ${#machines[@]} admin_sql "${machines[0]}" 'SELECT count(*) FROM mgrepl.members'
 }
@@ -172,9 +180,10 @@ restore_cluster()
 	machines=(1 2 3)
 	for n in "${machines[@]}"; do
 		names[n]=$(name_of "$n")
+		check "machine $n gets a tablespace" create_tablespace "$n"
 	done
-	check 'a table for the load' sql 1 'CREATE TABLE load (node text, n int, PRIMARY KEY (node, n));
-		GRANT ALL ON load TO app'
+	check 'a table for the load' sql 1 'CREATE TABLE load (node text, n int, PRIMARY KEY (node, n))
+		TABLESPACE fast; GRANT ALL ON load TO app'
 	for n in "${archivers[@]}"; do
 		check "machine $n archives its WAL" set_up_archive "$n"
 	done
