@@ -94,6 +94,7 @@ $bank->start(sum => 0.3, sub { ('', "BEGIN; $repeatable;
 	SELECT set_config('bank.half', sum(balance)::text, false) FROM account WHERE id % 2 = 0;
 	SELECT set_config('bank.rest', sum(balance)::text, false) FROM account WHERE id % 2 = 1; COMMIT;
 	SELECT current_setting('bank.half')::int + current_setting('bank.rest')::int") });
+$bank->start(sum => 0.3, sub { ('', 'SELECT sum(balance) FROM account') });
 $bank->start(move => 1, \&move);
 
 # ---- the faults ----
@@ -200,7 +201,7 @@ cmp_ok(scalar $bank->succeeded('transfer'), '>=', $transfers, 'the transfers wer
 cmp_ok(scalar $bank->succeeded($_), '>', scalar @faults, "${_}s succeeded") for qw(sum move);
 ok(scalar $bank->failed('transfer'), 'the faults interrupted transfers');
 is(join(' ', grep { $_ ne $total } map { $_->{text} } $bank->succeeded('sum')),
-	'', 'every REPEATABLE READ sum was right');
+	'', 'every sum was right, at READ COMMITTED and at REPEATABLE READ');
 is($bank->errors(qw(transfer sum move)) =~ s/^\d+ x \w+: (?:08|40|57|55P03|25006).*\n//mgr,
 	'', 'all errors were transient');
 
