@@ -14,6 +14,7 @@
 
 #include <stdio.h>
 
+#include "core/copy.h"
 #include "core/line/direct.h"
 #include "core/lock/leader.h"
 #include "core/renew.h"
@@ -526,7 +527,10 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 			mg_on_receive(node, in);
 			break;
 		case MG_IN_LINK:
-			on_link(node, in->peer, in->up, in->text);
+			if ((in->flags & MG_LINK_REFUSED_BY_PRIMARY) != 0)
+				mg_copy_on_refusal(node, in->peer);
+			else
+				on_link(node, in->peer, in->up, in->text);
 			break;
 		case MG_IN_SUBMIT:
 			on_submit(node, in);

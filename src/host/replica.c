@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <stdio.h>
 
+#include "core/copy.h"
 #include "host/os/clock.h"
 #include "host/os/statefile.h"
 
@@ -492,6 +493,17 @@ on_link(void *arg, int peer, bool up)
 	mg_replica_step(r, &in);
 }
 
+static void
+exchange_refusals(mg_replica *r)
+{
+	mg_input	in = mg_replica_input(r, MG_IN_LINK);
+
+	mg_transport_set_primary(r->transport, mg_node_closes_copies(r->node));
+	in.flags = MG_LINK_REFUSED_BY_PRIMARY;
+	while ((in.peer = mg_transport_next_refusal(r->transport)) >= 0)
+		mg_replica_step(r, &in);
+}
+
 bool
 mg_replica_tick(mg_replica *r)
 {
@@ -501,6 +513,7 @@ mg_replica_tick(mg_replica *r)
 	if (r->now_us - r->ticked_us < TICK_US)
 		return false;
 	r->ticked_us = r->now_us;
+	exchange_refusals(r);
 	mg_replica_step(r, &in);
 	return true;
 }
