@@ -60,6 +60,7 @@ add_vertex(graph *g, mg_locker *locker)
 static void
 add_edge(graph *g, uint32_t from, uint32_t to)
 {
+	MG_ASSERT(g->vertices != NULL && from <= g->n_vertices && to <= g->n_vertices);
 	if (++g->n_edges >= g->edges_cap)
 	{
 		g->edges_cap = 4 * g->n_edges;

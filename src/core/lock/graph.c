@@ -31,6 +31,7 @@ mg_locker_note_blocked(mg_lock_table *t, mg_locker *waiter, mg_locker *blocked, 
 {
 	int			at = 0;
 
+	MG_ASSERT(waiter->waits);
 	while (at < MG_LOCAL_BLOCKERS - 1 && blocked->blockers[at].locker != waiter)
 		at++;
 	if (mg_locker_local_blocker(blocked, at) != waiter || blocked->blockers[at].soft != soft ||
