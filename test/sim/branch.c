@@ -8,7 +8,8 @@
  * with data of the stray's branch.
  *
  * Some seeds end with a split (branch_split_scene).  Up to two strays, forced as members or as
- * copies, then meet the main branch and each other, and all of them restart.
+ * copies, then meet the main branch and each other, and all of them restart.  A single copy can
+ * have a new key, so that it gets only refusals.
  *
  * What must hold:
  *	- No host changes its branch without the operator's consent.
@@ -20,9 +21,12 @@
  */
 #include "sim/rules.h"
 
+#include "core/copy.h"
+
 #define OPERATOR_LOOKS_US	(100 * MS)
 #define STRAY_ROUND_US		(20 * MS)
 #define SPLIT_PERCENT		25
+#define NEW_KEY_PERCENT		25	/* of the splits */
 
 typedef struct host_branch
 {
@@ -226,7 +230,9 @@ record_superseder(world *w, const sim_host *h, const mg_node *node)
 	for (const sim_host *o = w->hosts; o < w->hosts + w->n && by != NULL; o++)
 		if (w->branches->is_split && at(w, o)->on.id == by->branch.id && ranks_above(w, o, h))
 			may_be_closed = true;
-	if (by != NULL && !may_be_closed)
+
+	/* Only the main branch can refuse a new key, and a refusal does not name it. */
+	if (by != NULL && !may_be_closed && !h->has_new_key)
 		sim_fail(w, "%s is closed by branch %s, which must rank lower", h->name,
 				 mg_branch_name_of(by->branch.id).text);
 	w->sum.closed_hosts += by != NULL && !is_closed(w, h);
@@ -426,11 +432,15 @@ bool
 branch_stray_round(world *w, sim_host *h)
 {
 	stray	   *s = stray_at(w, h);
+	int			peer;
 
 	if (s->node == NULL)
 		return false;
 	stray_takes_frames(s);
 	mg_transport_links(h->replica.transport, stray_link, s);
+	while ((peer = mg_transport_next_refusal(h->replica.transport)) >= 0)
+		stray_step(s, (mg_input) {.type = MG_IN_LINK,.peer = peer,
+				   .flags = MG_LINK_REFUSED_BY_PRIMARY});
 	if (w->now - s->announced_us >= SECOND)
 		stray_announces(s);
 	stray_step(s, (mg_input) {.type = MG_IN_TICK});
@@ -649,8 +659,16 @@ branch_split_scene(world *w)
 	w->sum.split_scenes++;
 	w->lies = false;
 	b->is_split = true;
-	for (int n = 1 + (int) rnd(w, 2); n > 0 && pick_main_member(w, 1) != NULL; n--)
-		stray_begins(w, pick_main_member(w, 1), percent(w, 70) ? RANK_MEMBER : RANK_COPY);
+	if (percent(w, NEW_KEY_PERCENT))
+	{
+		sim_host   *copy = pick_main_member(w, 1);
+
+		stray_begins(w, copy, RANK_COPY);
+		copy->has_new_key = true;
+	}
+	else
+		for (int n = 1 + (int) rnd(w, 2); n > 0 && pick_main_member(w, 1) != NULL; n--)
+			stray_begins(w, pick_main_member(w, 1), percent(w, 70) ? RANK_MEMBER : RANK_COPY);
 	connect_strays(w, NULL);
 	sleeper = percent(w, 50) ? stop_dependent_member(w) : NULL;
 	fault_run_for(w, between(w, 100 * MS, settle_us));

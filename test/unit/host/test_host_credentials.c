@@ -388,6 +388,12 @@ strangers_stay_outside(void **state)
 	assert_int_equal(ends[4].up, 0);
 	wait_line("a connection from 127.0.0.1 was refused: its key is not in this node's list");
 	wait_line("refuses this node: this node's key is not in its list");
+	assert_int_equal(mg_transport_next_refusal(ends[4].t), -1);
+
+	/* Only the refusal of a primary node is reported. */
+	mg_transport_set_primary(ends[0].t, true);
+	for (int64_t until = mg_clock_monotonic_us() + DEADLINE_US; mg_transport_next_refusal(ends[4].t) != 0; pump())
+		assert_true(mg_clock_monotonic_us() < until);
 
 	/* One that has none. */
 	assert_int_equal(mg_transport_open(&config, &plain, reason), MG_OK);
