@@ -3,11 +3,14 @@
  *
  * A session checks kept locks and strong modes while it holds its slot's mutex.  After they have
  * changed, one pass over the slots therefore finds every lock that was taken without a request.
+ * The same holds for notices and the rows of a batch.
  */
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "nodes/pg_list.h"
 #include "port/pg_bitutils.h"
+#include "utils/memutils.h"
 
 #include "bgworkers/provider/locks.h"
 #include "bgworkers/provider/provider_int.h"
@@ -16,6 +19,7 @@
 #include "core/guard/veto.h"
 #include "core/lock/locks.h"
 #include "host/os/clock.h"
+#include "pg/node/batch_slots.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
 #include "pg/node/slot.h"
@@ -28,11 +32,65 @@ static mg_lock_ops replies;		/* to the core, after the next pass over the slots 
 static mg_lock_ops probes;		/* not answered yet; "value" is the time of arrival */
 static mg_seqno vetoed = 0;		/* the last veto against this node's locks that sessions know of */
 static bool reset_loses_locks = false;	/* claims are void until the next RESET */
+static List *batches = NIL;		/* proc numbers of the slots whose batch the core knows */
 
 static void
 mark_due(int procno)
 {
 	(void) pg_atomic_fetch_or_u32(&mgrepl_lock_shared->due[procno / 32], 1U << procno % 32);
+}
+
+/* Rows of a batch on their way from its slot to the core */
+typedef struct TakenRows
+{
+	mg_lock_op	op;				/* has no type if there is nothing to pass on */
+	mg_batch_row rows[MG_BATCH_SLOT_ROWS];
+} TakenRows;
+
+/* The caller holds the mutex of the lock slot. */
+static void
+take_rows(int procno, TakenRows *taken)
+{
+	MgBatchSlot *slot = &mgrepl_batch_slots[procno];
+
+	taken->op.type = 0;
+	if (slot->n == 0 && !slot->is_cut)
+		return;
+	taken->op = (mg_lock_op) {
+		.type = MG_LOCK_ROWS,.slot = (uint32) procno,.key = slot->first,.pid = slot->n,
+		.value = slot->memory_bytes
+	};
+	memcpy(taken->rows, slot->rows, slot->n * sizeof(mg_batch_row));
+	slot->first += slot->n;
+	slot->n = 0;
+	slot->is_cut = false;
+}
+
+static void
+pass_rows(const TakenRows *taken)
+{
+	if (taken->op.type == 0)
+		return;
+	mg_lock_op_encode(&input, &taken->op);
+	for (uint32 i = 0; i < taken->op.pid; i++)
+		mg_buf_put_u64(&input, taken->rows[i]);
+	if (taken->op.pid > MG_BATCH_SLOT_ROWS - MG_VERIFY_ROWS_MAX)
+		mgrepl_wake((int) taken->op.slot);	/* it may be waiting for room */
+}
+
+static void
+pass_op(const mg_lock_op *op)
+{
+	if (op->type == MG_LOCK_ACQUIRE && op->kind == MG_LOCK_BATCH)
+	{
+		MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
+
+		batches = list_append_unique_int(batches, (int) op->slot);
+		MemoryContextSwitchTo(caller);
+	}
+	else if (op->type == MG_LOCK_RELEASE && op->tag == 0)
+		batches = list_delete_int(batches, (int) op->slot);
+	mg_lock_op_encode(&input, op);
 }
 
 /*
@@ -45,9 +103,11 @@ take_slot(int procno)
 {
 	MgLockSlot *slot = &mgrepl_lock_slots[procno];
 	mg_lock_op	ops[MG_LOCK_SLOT_OPS];
+	TakenRows	rows;
 	uint32		n;
 
 	SpinLockAcquire(&slot->mutex);
+	take_rows(procno, &rows);
 	n = slot->n;
 	if (n > 0 && mgrepl_slot_state(mgrepl_slot(procno)) == MG_TRX_ABANDONED)
 	{
@@ -60,8 +120,9 @@ take_slot(int procno)
 	memmove(slot->ops, slot->ops + n, slot->n * sizeof(mg_lock_op));
 	slot->taken_tag = slot->last_tag;
 	SpinLockRelease(&slot->mutex);
+	pass_rows(&rows);
 	for (uint32 i = 0; i < n; i++)
-		mg_lock_op_encode(&input, &ops[i]);
+		pass_op(&ops[i]);
 	if (n >= MG_LOCK_SLOT_OPS / 16)
 		mgrepl_wake(procno);	/* it may be waiting for room */
 }
@@ -77,6 +138,7 @@ reset_tables(void)
 		pg_atomic_write_u64(&state->strong_after, 0);
 	}
 	mg_keeper_reset(mgrepl_keeper);
+	mg_notice_filter_reset(mgrepl_notice_filter);
 	pg_atomic_write_u32(&shared->n_strong, 0);
 	pg_atomic_write_u64(&shared->strong_after, 0);
 }
@@ -110,9 +172,7 @@ release_transaction(int procno, uint8 flags)
 {
 	take_slot(procno);
 	if (mgrepl_lock_slots[procno].taken_tag != 0)
-		mg_lock_op_encode(&input, &(mg_lock_op) {
-			.type = MG_LOCK_RELEASE,.flags = flags,.slot = (uint32) procno
-		});
+		pass_op(&(mg_lock_op) {.type = MG_LOCK_RELEASE,.flags = flags,.slot = (uint32) procno});
 }
 
 /* Reservations and empty writesets pass in the middle of a transaction. */
@@ -201,22 +261,45 @@ has_claim_in(int procno, const bool *filter)
 	return found;
 }
 
+static void
+take_rows_of_batches(void)
+{
+	TakenRows	rows;
+	ListCell   *cell;
+
+	foreach(cell, batches)
+	{
+		MgLockSlot *slot = &mgrepl_lock_slots[lfirst_int(cell)];
+
+		SpinLockAcquire(&slot->mutex);
+		take_rows(lfirst_int(cell), &rows);
+		SpinLockRelease(&slot->mutex);
+		pass_rows(&rows);
+	}
+}
+
 /*
  * Takes the claims that must precede the replies.  A recall or a hole concerns few sessions.  The
- * others keep their claims to themselves, and so need not send a release either.
+ * others keep their claims to themselves, and so need not send a release either.  A notice concerns
+ * only the rows of batches.
  */
 static void
 take_claims(void)
 {
 	bool		filter[FILTER_SIZE] = {0};
 	bool		needs_all = false;
+	bool		needs_rows = false;
 
 	for (const mg_lock_op *op = replies.at; op < replies.at + replies.n; op++)
 		if (op->type == MG_LOCK_RETURN || op->type == MG_LOCK_OPENED)
 			filter[mg_mix64(op->key) % FILTER_SIZE] = true;
+		else if (op->type == MG_LOCK_NOTED)
+			needs_rows = true;
 		else
 			needs_all = true;
 	pg_memory_barrier();
+	if (needs_rows)
+		take_rows_of_batches();
 	for (int procno = 0; needs_all && procno < MaxBackends; procno++)
 		take_slot(procno);
 	for (int word = 0; !needs_all && word < mgrepl_lock_due_words(MaxBackends); word++)
@@ -322,6 +405,8 @@ mgrepl_provider_forget_locks(void)
 	lose_list();
 	mg_lock_ops_clear(&replies);
 	mg_lock_ops_clear(&probes);
+	list_free(batches);
+	batches = NIL;
 	vetoed = 0;
 	reset_loses_locks = false;
 	mgrepl_provider_forget_reads();
@@ -397,6 +482,13 @@ carry_out(mg_lock_op *op)
 		case MG_LOCK_FILL:
 			if (mg_keeper_apply(mgrepl_keeper, op))
 				reply(*op, op->type);
+			break;
+		case MG_LOCK_NOTICE:
+			mg_notice_filter_apply(mgrepl_notice_filter, op);
+			reply(*op, MG_LOCK_NOTED);
+			break;
+		case MG_LOCK_NOTICE_END:
+			mg_notice_filter_apply(mgrepl_notice_filter, op);
 			break;
 		case MG_LOCK_RESET:
 			reset_tables();

@@ -82,11 +82,11 @@ node_name(uint64 id)
 static const char *
 mode_name(const mg_lock_op *lock)
 {
-	if (lock->kind != MG_LOCK_ROW)
+	if (lock->kind != MG_LOCK_ROW && lock->kind != MG_LOCK_BATCH)
 		return GetLockmodeName(DEFAULT_LOCKMETHOD, lock->mode);
 	if (lock->mode <= MG_LOCK_ROW_EXCLUSIVE)
 		return "For Key Share";
-	if (lock->mode == MG_LOCK_SHARE && lock->key != lock->table)	/* see lock_keyless_rows() */
+	if (lock->mode == MG_LOCK_SHARE)
 		return "For Share";
 	return lock->mode == MG_LOCK_SHARE_ROW_EXCLUSIVE ? "For No Key Update" : "For Update";
 }
@@ -115,10 +115,11 @@ put_lock(const ReturnSetInfo *result, const mg_lock_op *lock, const TableName *t
 	values[COLUMN_LOCKTYPE] = CStringGetTextDatum(lock->table == MG_LOCK_DEFINITIONS ? "object" :
 												  lock->kind == MG_LOCK_ROW ? "tuple" :
 												  lock->kind == MG_LOCK_TABLE ? "relation" :
+												  lock->kind == MG_LOCK_BATCH ? "batch" :
 												  "advisory");
 	nulls[COLUMN_RELATION] = table == NULL;
 	values[COLUMN_RELATION] = ObjectIdGetDatum(table != NULL ? table->relid : InvalidOid);
-	nulls[COLUMN_KEY] = lock->kind == MG_LOCK_TABLE;
+	nulls[COLUMN_KEY] = lock->kind == MG_LOCK_TABLE || lock->kind == MG_LOCK_BATCH;
 	values[COLUMN_KEY] = Int64GetDatum(is_pair ? (int32) (key >> 32) : (int64) key);
 	nulls[COLUMN_KEY2] = !is_pair;
 	values[COLUMN_KEY2] = Int32GetDatum((int32) key);

@@ -158,6 +158,7 @@ struct MgRelKeys
 	uint64	   *branches;
 	int			attnum_max;		/* columns up to here are looked at */
 	bool		calls_users;	/* what names a row may be hashed by a function that is not written in C */
+	bool		are_simple;		/* see mgrepl_keys_of_new_row() */
 	bool		referenced_by_settings; /* see mgrepl_keys_referenced_by_settings() */
 };
 
@@ -797,6 +798,9 @@ mgrepl_keys_build(MgRelInfo *info, Relation rel)
 	for (int i = 0; i < keys->n_indexes; i++)
 		if (keys->indexes[i].indexoid == info->key)
 			keys->identity = i;
+	keys->are_simple = keys->n_indexes <= MG_SIMPLE_KEYS_MAX;
+	for (const MgIndexKey *key = keys->indexes; key < keys->indexes + keys->n_indexes; key++)
+		keys->are_simple &= has_unique_keys(key) && !may_call_users(key->columns, key->n_columns);
 
 	add_branch(keys, mgrepl_key_hash_database());
 	add_table_branches(info, keys, RelationGetRelid(rel), true);
@@ -1372,6 +1376,24 @@ mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old, TupleTab
 		if (new != NULL)
 			list_index_key(list, keys, key, new, true, evaluate);
 	}
+}
+
+int
+mgrepl_keys_of_new_row(const MgRelKeys *keys, TupleTableSlot *row, mg_row_key *names)
+{
+	int			n = 0;
+
+	if (!keys->are_simple)
+		return -1;
+	slot_getsomeattrs(row, keys->attnum_max);
+	for (const MgIndexKey *key = keys->indexes; key < keys->indexes + keys->n_indexes; key++)
+	{
+		uint64		hash;
+
+		if (columns_hash(key->columns, key->n_columns, key->seed, key->nulls_equal, row, &hash))
+			names[n++] = (mg_row_key) {.table = mgrepl_keys_table(keys),.key = mg_key_make(hash, MG_KEY_UPDATE)};
+	}
+	return n;
 }
 
 /* A plain index needs no key of its own here, because a change of its value also locks the row's name as freed. */

@@ -129,6 +129,14 @@ extern mg_key mgrepl_keys_whole_identity(const MgRelKeys *keys, mg_key_strength 
 extern void mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old,
 								TupleTableSlot *new, bool evaluate, MgKeyList *list);
 
+#define MG_SIMPLE_KEYS_MAX	16
+
+/*
+ * As above for an INSERT, without prefixes, into an array of MG_SIMPLE_KEYS_MAX.  Returns the number
+ * of keys, or -1 unless all are on plain columns and call no function that a user has written.
+ */
+extern int	mgrepl_keys_of_new_row(const MgRelKeys *keys, TupleTableSlot *row, mg_row_key *names);
+
 /* Adds the name of an existing row, and its values in these unique indexes; NIL stands for all. */
 extern void mgrepl_keys_existing(MgRelKeys *keys, TupleTableSlot *row, const List *indexes, MgKeyList *list);
 

@@ -33,6 +33,7 @@
 #include "pg/hooks/shmem_init.h"
 #include "pg/identity/closed.h"
 #include "pg/lock/open_writers.h"
+#include "pg/node/batch_slots.h"
 #include "pg/node/ahead.h"
 #include "pg/node/counters.h"
 #include "pg/node/database_map.h"
@@ -115,6 +116,7 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(mgrepl_database_map_shmem_size());
 	RequestAddinShmemSpace(mgrepl_work_shmem_size());
 	RequestAddinShmemSpace(mgrepl_lock_slots_shmem_size());
+	RequestAddinShmemSpace(mgrepl_batch_slots_shmem_size());
 	RequestAddinShmemSpace(mgrepl_guard_shmem_size());
 	RequestAddinShmemSpace(mgrepl_takeover_shmem_size());
 	RequestAddinShmemSpace(mgrepl_analyze_shmem_size());
@@ -297,6 +299,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_analyze_shmem_init();
 	mgrepl_common_extensions_shmem_init();
 	mgrepl_lock_slots_shmem_init();
+	mgrepl_batch_slots_shmem_init();
 	mgrepl_guard_shmem_init();
 	mgrepl_takeover_shmem_init();
 	mgrepl_keeper_shmem_init();

@@ -4,9 +4,8 @@
  * A lock that the transaction holds already is not requested again.  Locks end with their
  * transaction or subtransaction.  A deadlock is ERROR 40P01.
  *
- * Beyond the node's budget (pg/node/lock_budget.h), a large transaction escalates: it locks all
- * rows of a table in the strength of its next row lock (core/lock/strength.c).  While that is
- * refused, it goes on with row locks, and finally leaves its further rows to certification.
+ * A large transaction becomes a batch, whose further rows stay on this node (batch_locks.h).  Until
+ * the upgrade from 1.7 is complete, it escalates instead (escalate.h).
  */
 #ifndef MGREPL_HELD_LOCKS_H
 #define MGREPL_HELD_LOCKS_H
@@ -39,15 +38,21 @@ extern void mgrepl_claim_rows(const mg_row_key *rows, int n);
 extern void mgrepl_try_rows(const mg_row_key *rows, int n, const mg_row_key *referenced,
 							int n_referenced);
 
-/* As mgrepl_hold_rows(), in any mode, for fewer than MG_LOCK_REQUEST_MAX keys of one table */
-extern bool mgrepl_hold_row_keys(const mg_row_key *rows, int n, mg_lock_mode mode, bool wait);
+/*
+ * The fast way for a write by a batch.  Returns true if it has locked these rows without a request,
+ * because no other node has any of them.  Otherwise it may have locked some of the first ones.
+ */
+extern bool mgrepl_hold_in_batch(uint64 table, const mg_row_key *rows, int n);
+
+/* If this is false, so is the result of the function above. */
+extern bool mgrepl_holds_batch_lock(void);
 
 /*
  * Locks the first of these rows that no other transaction holds, and sets *n_busy to the number of
  * rows before it.  Returns false if it has locked none; the rows from *n_busy on are then
  * undecided.  mgrepl_lock_choose() explains "seen", and limits n.
  *
- * Each row must be a candidate: it needs a lock of its own, which the budget permits.  A row that
+ * Each row must be a candidate: it needs a lock of its own, and is not left to a batch.  A row that
  * this node keeps needs no request, unless it is recalled after the third function has returned.
  */
 extern bool mgrepl_hold_first_free(const mg_row_key *rows, int n, uint64 seen, int *n_busy);
@@ -60,7 +65,7 @@ extern bool mgrepl_row_is_kept(const mg_row_key *row);
  */
 extern void mgrepl_await_values(const mg_row_key *values, int n);
 
-/* May this transaction add or free the unique value without a further lock? */
+/* May this transaction add or free the value without a further lock?  Can miss old batch rows. */
 extern bool mgrepl_holds_value(const mg_row_key *value);
 
 /* Locks a table or an advisory key.  Unless "wait", returns false if another node holds it. */

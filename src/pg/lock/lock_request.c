@@ -137,6 +137,13 @@ sleep_for(long timeout_ms, int64 since_us)
 	mgrepl_wait_latch(Min(deadline_us, wake_us), MG_WAIT_LOCK, WAIT_FLAGS);
 }
 
+void
+mgrepl_lock_await_provider(void)
+{
+	mgrepl_lock_slot_notify();
+	sleep_for(CHECK_MS, 0);
+}
+
 /* Returns with the slot's mutex held. */
 static void
 make_room(int n)
@@ -147,8 +154,7 @@ make_room(int n)
 		if (slot->n + n <= MG_LOCK_SLOT_OPS - MG_LOCK_SLOT_RESERVE)
 			return;
 		SpinLockRelease(&slot->mutex);
-		mgrepl_lock_slot_notify();
-		sleep_for(CHECK_MS, 0);
+		mgrepl_lock_await_provider();
 	}
 }
 
@@ -206,7 +212,8 @@ may_claim(const mg_lock_op *locks, int n, uint64 *after)
 	int			n_kept[MG_SCOPE_LEVELS] = {0};
 
 	if (mg_lock_is_fenced(locks[0].kind) || mg_lock_is_strong(&locks[0]) ||
-		locks[0].type == MG_LOCK_CHOOSE || (locks[0].flags & MG_LOCK_BARRIER) != 0 ||
+		locks[0].kind == MG_LOCK_BATCH || locks[0].type == MG_LOCK_CHOOSE ||
+		(locks[0].flags & MG_LOCK_BARRIER) != 0 ||
 		(locks[0].kind == MG_LOCK_TABLE &&
 		 (pg_atomic_read_u32(&state->strong_modes) & mg_lock_conflicts(locks[0].mode)) != 0))
 		return false;
@@ -370,7 +377,7 @@ typedef struct Request
 	uint64		after;
 	uint64		generation;
 	MgLockResult result;
-	int			position;		/* of the candidate that the answer to a choice names */
+	mg_lock_op	answer;			/* all zeros until it has arrived */
 } Request;
 
 /*
@@ -470,7 +477,7 @@ wait_for_answer(Request *request)
 		else
 			sleep_for(Min(CHECK_MS, (long) (check_us - now_us) / 1000 + 1), request->since_us);
 	}
-	request->position = (int) answer.pid;
+	request->answer = answer;
 	if (answer.type == MG_LOCK_GRANT)
 		take_grant(request, &answer);
 	else if (answer.value == MG_LOCK_FULL)
@@ -642,9 +649,44 @@ mgrepl_lock_choose(mg_lock_op *candidates, int n, uint64 seen, int *position)
 	};
 	memcpy(ops + 1, candidates, n * sizeof(mg_lock_op));
 	result = run_request(&request);
-	*position = request.position;
+	*position = (int) request.answer.pid;
 	candidates[*position].tag = ops[n].tag;
 	return result;
+}
+
+mg_lock_op
+mgrepl_lock_verify(mg_lock_op *op)
+{
+	Request		request = {.locks = op,.n = 1,.busy_us = MG_NO_DEADLINE};
+
+	request.restarts = pg_atomic_read_u32(&mgrepl_lock_shared->restarts);
+	op->slot = MgMyProcno();
+	make_room(1);
+	op->tag = ++slot->last_tag;
+	slot->ops[slot->n++] = *op;
+	SpinLockRelease(&slot->mutex);
+	mgrepl_lock_round_trips++;
+	mgrepl_lock_slot_notify();
+
+	start_timeout(&request);
+	if (complete_or_abandon(&request, false))
+		return request.answer;
+	abandon(&request);
+	return (mg_lock_op) {0};
+}
+
+/* The tag is that of the next lock, so that an error releases nothing. */
+bool
+mgrepl_lock_await_commit(uint64 seqno, uint8 flags)
+{
+	mg_lock_op	none = {.kind = MG_LOCK_BATCH,.flags = flags,.tag = slot->last_tag + 1};
+	Request		request = {.locks = &none,.n = 1,.busy_us = MG_NO_DEADLINE,.after = seqno};
+
+	if (mgrepl_order_committed() >= seqno)
+		return true;
+	request.restarts = pg_atomic_read_u32(&mgrepl_lock_shared->restarts);
+	start_timeout(&request);
+	return complete_or_abandon(&request, true);
 }
 
 void

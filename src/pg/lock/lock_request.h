@@ -45,6 +45,16 @@ extern MgLockResult mgrepl_lock_request(mg_lock_op *locks, int n);
 extern MgLockResult mgrepl_lock_choose(mg_lock_op *candidates, int n, uint64 seen, int *position);
 
 /*
+ * These serve a session that has a batch lock.  The first sends an MG_LOCK_VERIFY and returns the
+ * answer, whose seqno is then committed; or all zeros if the request has been lost.  The second
+ * waits as after a grant with this seqno, and returns false if the rows should be locked again.
+ * The third waits briefly for the provider to empty the session's slots.
+ */
+extern mg_lock_op mgrepl_lock_verify(mg_lock_op *op);
+extern bool mgrepl_lock_await_commit(uint64 seqno, uint8 flags);
+extern void mgrepl_lock_await_provider(void);
+
+/*
  * If not NULL, a local lock that was taken only for the request.  If giving it up resolves a
  * deadlock, the request ends as busy; the caller must then release that lock and start again.
  */
@@ -66,12 +76,12 @@ extern bool mgrepl_lock_meets_escalation(uint64 table);
 /* MgLockShared.restarts before this session's last lock was granted */
 extern uint32 mgrepl_lock_granted_in;
 
-/* Counts the requests that this session has sent to the leader. */
+/* Counts the requests that this session has sent to the leader, and its verifications. */
 extern uint64 mgrepl_lock_round_trips;
 
 /*
- * Ends the transaction's locks from this tag on.  "commit" is its seqno if it has committed, and
- * otherwise 0.  Neither waits nor fails.
+ * Ends the transaction's locks from this tag on; 0 includes its batch locks.  "commit" is its seqno
+ * if it has committed, and otherwise 0.  Neither waits nor fails.
  */
 extern void mgrepl_lock_release_from(uint64 tag, uint64 commit);
 

@@ -62,6 +62,7 @@
 #include "pg/patch/plan_nodes.h"
 #include "pg/submit/takeover.h"
 #include "pg/util/compat.h"
+#include "pg/util/guc.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
 
@@ -240,13 +241,22 @@ copy_key(MgLockedTable *table, Relation rel, ItemPointerData tid)
 	return key;
 }
 
+/* In transparent mode, a lock on the table would fail writers that no row lock has made wait. */
+static uint32
+rows_max(void)
+{
+	if (!mgrepl_held_locks_apply())
+		return MG_LOCKED_ROWS_MAX;
+	return Max(MG_LOCKED_ROWS_MAX, (uint32) mgrepl_lock_memory_bytes / sizeof(MgLockedRow));
+}
+
 /* Makes room for another row.  Returns false if the table is locked as a whole instead. */
 static bool
 make_room(MgLockedTable *table)
 {
 	if (table->too_many_by != InvalidSubTransactionId)
 		return false;
-	if (n_rows == MG_LOCKED_ROWS_MAX)
+	if (n_rows >= MG_LOCKED_ROWS_MAX && n_rows >= rows_max())
 	{
 		table->too_many_by = GetCurrentSubTransactionId();
 		for (uint32 i = 0; i < table->n; i++)
@@ -259,7 +269,7 @@ make_room(MgLockedTable *table)
 		uint32		cap = Max(ROWS_AT_FIRST, 2 * table->cap);
 
 		table->rows = table->rows == NULL ? MemoryContextAlloc(locks_cxt, cap * sizeof(MgLockedRow)) :
-			repalloc(table->rows, cap * sizeof(MgLockedRow));
+			repalloc_huge(table->rows, cap * sizeof(MgLockedRow));
 		table->cap = cap;
 	}
 	return true;

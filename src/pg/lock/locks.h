@@ -9,7 +9,8 @@
  * of a transaction that writes nothing stay on its node (unless pg/lock/cluster_locks.h).
  *
  * Until the COMMIT a row costs 24 bytes, under KEY SHARE also a copy of its key.  Of more rows than
- * MG_LOCKED_ROWS_MAX, and in optimistic mode in a table without a key, the table is
+ * MG_LOCKED_ROWS_MAX (in transparent mode, than fit into mgrepl.lock_memory if that is more),
+ * and in optimistic mode in a table without a key, the table is
  * locked as a whole.  The weakest mode of LOCK TABLE that counts is SHARE UPDATE
  * EXCLUSIVE: those below are what any statement takes.
  */

@@ -250,6 +250,10 @@ hold_for_write(MgRowLocks *work, bool is_speculative)
 	MemoryContextSwitchTo(work->caller);
 	if (stays_unlocked(work))
 		return;
+
+	/* No other node has these keys, so the lock on a duplicate waits for nobody. */
+	if (mgrepl_hold_in_batch(mgrepl_keys_table(work->keys), work->list.keys, work->list.n))
+		return;
 	if (work->drawn.n > 0)
 		mgrepl_claim_rows(work->drawn.keys, work->drawn.n);
 	MemoryContextSwitchTo(work->context);
@@ -277,11 +281,41 @@ list_new_row(MgRowLocks *work, TupleTableSlot *row, bool evaluate, bool is_specu
 		mgrepl_keys_referenced(work->keys, work->rel, NULL, row, &work->referenced);
 }
 
+/*
+ * The usual case of a large load, which allocates nothing.  Returns false if a row needs the
+ * general way; the rows before it are then locked.
+ */
+static bool
+insert_in_batch(MgRowLocks *work, Relation rel, TupleTableSlot **rows, int n)
+{
+	static MemoryContext scratch = NULL;	/* for hash functions */
+	const MgRelKeys *keys;
+
+	if (!mgrepl_holds_batch_lock() || !mgrepl_row_locks_apply(rel))
+		return false;
+	*work = (MgRowLocks) {.rel = rel,.mark = mgrepl_held_locks_mark()};
+	keys = mgrepl_relation_get(rel)->keys;
+	if (scratch == NULL)
+		scratch = AllocSetContextCreate(TopMemoryContext, "mgrepl new keys", ALLOCSET_SMALL_SIZES);
+	for (int i = 0; i < n; i++)
+	{
+		mg_row_key	names[MG_SIMPLE_KEYS_MAX];
+		MemoryContext caller = MemoryContextSwitchTo(scratch);
+		int			n_names = mgrepl_keys_of_new_row(keys, rows[i], names);
+
+		MemoryContextSwitchTo(caller);
+		MemoryContextReset(scratch);
+		if (n_names < 0 || !mgrepl_hold_in_batch(mgrepl_keys_table(keys), names, n_names))
+			return false;
+	}
+	return true;
+}
+
 void
 mgrepl_row_locks_before_insert(MgRowLocks *work, Relation rel, TupleTableSlot **rows, int n,
 							   bool is_speculative)
 {
-	if (begin_work(work, rel))
+	if (!insert_in_batch(work, rel, rows, n) && begin_work(work, rel))
 	{
 		for (int i = 0; i < n; i++)
 			list_new_row(work, rows[i], true, is_speculative);

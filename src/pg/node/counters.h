@@ -40,6 +40,8 @@
 	  "requests of SKIP LOCKED for the first free row of several") \
 	X(SHORTCUT_REFERENCED_ROWS, "shortcut_referenced_rows", \
 	  "times that referenced rows were locked together with the referencing ones") \
+	X(SHORTCUT_BATCH_LOCK, "shortcut_batch_lock", \
+	  "locks under which a large transaction kept its further row locks on this node") \
 	X(SHORTCUT_ESCALATION, "shortcut_escalation", \
 	  "table locks that replaced a transaction's further row locks") \
 	X(SHORTCUT_EXCESS_ROWS, "shortcut_excess_rows", \

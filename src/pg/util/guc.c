@@ -685,8 +685,8 @@ define_cluster(void)
 							&mgrepl_retry_autocommit, 1000, 0, INT_MAX,
 							PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("mgrepl.lock_memory",
-							"Memory for the cluster-wide row locks of this node, at 256 bytes for each lock.",
-							"Beyond this size, a large transaction locks all rows of a table, in the strength of its row locks.",
+							"Memory for the row locks of large transactions on this node.",
+							"Further locks are kept in files.",
 							&mgrepl_lock_memory_bytes, 256 * 1024 * 1024, 0, INT_MAX,
 							PGC_SUSET, GUC_UNIT_BYTE, NULL, NULL, NULL);
 	DefineCustomIntVariable("mgrepl.ddl_wait_timeout",

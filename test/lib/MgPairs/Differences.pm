@@ -21,7 +21,6 @@ use List::Util qw(all any);
 use MgPairs::Ddl;
 use MgPairs::Isolation;
 use MgPairs::Keyless;
-use MgPairs::Limit;
 use MgPairs::Rows qw(in_block shape share_values);
 use MgPairs::Runner;
 
@@ -513,20 +512,6 @@ our @entries = (
 		manual => 'a foreign key check misses a commit that is not yet applied here',
 		reason => 'Only the statement that takes the snapshot waits for current data; see test 844.',
 		explains => \&_checks_before_apply,
-	},
-	{
-		dimensions => ['limit'],
-		manual => 'A batch exceeds',
-		reason => 'One lock replaces those of all further rows of the table, in the same strength.',
-		case   => {
-			%MgPairs::Limit::parts,
-			shape   => shape('primary'),
-			held    => [ $MgPairs::Limit::ballast, 'UPDATE t SET v = 1 WHERE id = $1 + 1' ],
-			meeting => in_block('UPDATE t SET v = 1 WHERE id = $1 + 2') },
-		explains => sub {
-			my ($pair, $got, @others) = @_;
-			return MgPairs::Limit::strengths_conflict($pair) && _waits_then_continues($got, @others);
-		},
 	},
 );
 

@@ -1,56 +1,18 @@
-# MgPairs::Limit - runs a pair with a limit of two row locks, which a transaction has used up.
+# MgPairs::Limit - runs a pair in which a transaction becomes a batch after one row.
 
 package MgPairs::Limit;
 
 use strict;
 use warnings;
 
-use List::Util qw(any);
 use MgPairs::Rows qw(in_block one_of);
 
-our %parts = (
-	settings     => [q{mgrepl.lock_memory = '512B'}],
+my %parts = (
+	settings     => [q{mgrepl.lock_memory = '256B'}],
 	prerequisite => 'GRANT SET ON PARAMETER mgrepl.lock_memory TO app;
-		CREATE TABLE public.ballast (id int PRIMARY KEY); INSERT INTO public.ballast VALUES (1), (2);
+		CREATE TABLE public.ballast (id int PRIMARY KEY); INSERT INTO public.ballast VALUES (1);
 		GRANT ALL ON public.ballast TO app');
-our $ballast = 'SELECT FROM public.ballast WHERE id IN (1, 2) FOR SHARE';
-
-# Each strength => the others that it conflicts with.  "check" is the search for a duplicate.
-my %conflicts = (
-	'KEY SHARE'     => [ 'UPDATE', 'free' ],
-	'SHARE'         => [ 'NO KEY UPDATE', 'UPDATE', 'free' ],
-	'NO KEY UPDATE' => [ 'SHARE', 'NO KEY UPDATE', 'UPDATE', 'free' ],
-	'UPDATE'        => [ 'KEY SHARE', 'SHARE', 'NO KEY UPDATE', 'UPDATE', 'free' ],
-	'free'          => [ 'check', 'KEY SHARE', 'SHARE', 'NO KEY UPDATE', 'UPDATE', 'free' ],
-	'add'           => ['add'],
-	'check'         => []);
-
-# Returns the strengths in which the statements can lock rows.  Without a key, the content of a row
-# is its name, so each update frees one.
-sub _strengths
-{
-	my ($shape, $statements) = @_;
-	my $sql = join ';', grep { $_ ne $ballast } @$statements;
-	my $changes_key = $sql =~ /SET (?:id|u|live|parent) /
-	  || ($sql =~ / SET / && $shape->{name} =~ /^keyless/);
-
-	return (
-		$sql =~ /FOR (KEY SHARE|SHARE|NO KEY UPDATE|UPDATE)/g,
-		$sql =~ /(?:INTO|UPDATE|COPY) child/ ? 'KEY SHARE' : (),
-		$sql =~ / SET / ? 'NO KEY UPDATE' : (),
-		$changes_key || $sql =~ /DELETE/ ? 'free' : (),
-		$changes_key || $sql =~ /INSERT|COPY/ ? qw(add check) : ());
-}
-
-# Returns true if the second session can need a strength that conflicts with one of the holder.
-sub strengths_conflict
-{
-	my ($pair) = @_;
-	my %is_excluded =
-	  map { $_ => 1 } map { @{ $conflicts{$_} } } _strengths(@$pair{qw(shape held)});
-
-	return any { $is_excluded{$_} } _strengths(@$pair{qw(shape meeting)});
-}
+my $ballast = 'SELECT FROM public.ballast WHERE id = 1 FOR SHARE';
 
 sub apply
 {

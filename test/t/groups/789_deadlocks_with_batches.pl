@@ -7,7 +7,7 @@ use MgGroups;
 use MgLocks qw(must outcome);
 use Test::More;
 
-my $rows = 12_000;    # more locks than mgrepl.locks shows
+my $rows = 12_000;
 my $rig  = MgGroups->new(groups => 1, query_nodes => 2, calm => 1,
 	conf => "deadlock_timeout = 100ms\nmgrepl.retry_autocommit = 0");
 my $q = $rig->query;
@@ -24,7 +24,7 @@ my ($batch, $other) = map { $q->session($_) } 1, 2;
 my $in_group = 'UPDATE account SET balance = 1 WHERE id = 1';
 my $waits    = q{SELECT count(*) FROM mgrepl.lock_waits('')};
 
-for ([ 'an escalation', '512B' ], [ 'the last row lock of a batch', '256MB' ])
+for ([ 'a row in a file', '512B' ], [ 'the last row of a batch', '256MB' ])
 {
 	my ($title, $memory) = @$_;
 

@@ -198,27 +198,16 @@ must($one, 'UPDATE big SET v = 10 WHERE id = 100; COMMIT');
 $two->finish;
 is(must($two, 'COMMIT; SELECT sum(v) FROM big'), 310, '... and loses no update');
 
-must($two, 'SET mgrepl.lock_memory = ' . 256 * 10_000);
 must($two, 'BEGIN; SELECT count(*) FROM (SELECT FROM big WHERE id < 12000 FOR UPDATE) s');
-ok(start_waiting($watcher, $three, 'UPDATE big SET v = 7 WHERE id = 12000 RETURNING v'),
-	'beyond the budget, all rows are locked');
+ok(start_waiting($watcher, $three, 'UPDATE big SET v = 7 WHERE id = 11999 RETURNING v'),
+	'a batch holds its last row');
 must($two, 'COMMIT');
 is(outcome($three->finish), 7, '... until the end of the transaction');
 
-must($two, 'RESET mgrepl.lock_memory');
 must($two, 'BEGIN; INSERT INTO big_child SELECT g, g FROM generate_series(1, 10300) g');
 is(must($three, 'UPDATE big SET v = 7 WHERE id = 12000; INSERT INTO big_child VALUES (0, 1)'),
 	'', 'insertions and their foreign key checks lock no table');
 must($two, 'ROLLBACK');
-
-must($two, 'SET mgrepl.lock_memory = ' . 256 * 10_000);
-must($one, 'BEGIN; UPDATE big SET v = 8 WHERE id = 12000');
-must($two, "SET deadlock_timeout = '20ms'; BEGIN; " . bump(1));
-ok(start_waiting($watcher, $one, bump(1)), 'if the table lock would deadlock ...');
-is(must($two, 'SELECT count(*) FROM (SELECT FROM big WHERE id < 12000 FOR UPDATE) s; COMMIT'),
-	11999, '... the statement goes on without it');
-$one->finish;
-is(outcome($one->run('COMMIT')), '', '... and both commit');
 
 # ---- a key that cannot be computed ----
 must($one, 'CREATE TABLE share (id int PRIMARY KEY, n int); CREATE UNIQUE INDEX ON share ((100 / n))');

@@ -132,9 +132,9 @@ for my $node ($near, $far)
 }
 
 # ---- a commit on a node that applies nothing ----
-my $escalated = $c->session(3);
-must($escalated, 'SET mgrepl.lock_memory = 0');
-must($escalated, 'BEGIN; SELECT FROM t FOR KEY SHARE');
+my $batch = $c->session(3);
+must($batch, 'SET mgrepl.lock_memory = 0');
+must($batch, 'BEGIN; SELECT FROM t FOR KEY SHARE');
 must($three, 'BEGIN; SELECT pg_advisory_xact_lock(6); INSERT INTO u VALUES (6)');
 stall(3);
 must($two, 'INSERT INTO u VALUES (2)');
@@ -143,10 +143,10 @@ is(must($two, 'SELECT pg_advisory_xact_lock(6); SELECT sum(v) FROM u'), "\n8",
 	'a stalled node does not keep the lock of a committed transaction');
 $c->resume(3);
 ok($three->finish->{ok}, '... which succeeds there later');
-is(outcome($escalated->run('COMMIT')), '40001', 'a reader learns that its escalation was lost');
-$escalated->quit;
+is(outcome($batch->run('COMMIT')), '40001', 'a reader learns that its batch was lost');
+$batch->quit;
 
-# ---- more locks than release 1.6 allows: 28 transactions want 9,700 rows each ----
+# ---- more locks than the view shows: 28 transactions want 9,700 rows each ----
 must($two, 'INSERT INTO t SELECT generate_series(2, 9700)');
 $two = $c->session($leader);
 $three = $c->session($near);

@@ -1,5 +1,5 @@
-# The cluster adds no deadlocks between rows: statements take them in key order, escalation has no
-# victim, and a lock in a table without a key covers only its row.
+# The cluster adds no deadlocks between rows: statements take them in key order, also in a batch, and
+# a lock in a table without a key covers only its row.
 
 use strict;
 use warnings;
@@ -176,19 +176,8 @@ is(outcome($two->run('SELECT id FROM big WHERE id = 11 FOR UPDATE NOWAIT')),
 must($_, 'ROLLBACK') for $two, $neighbor;
 is(outcome($one->finish), '', '... and then continues');
 
-# ---- escalation ----
-must($one, 'SET mgrepl.lock_memory = ' . 256 * 10_000);
-must($one, 'BEGIN; ' . bump('= 1'));
-ok(start_waiting($watcher, $two, bump('= 1')), 'a writer waits for the first row of a batch');
-must($one, bump('<= 10300'));
+# ---- batches ----
 my $late = $c->session(2);
-must($late, 'BEGIN; UPDATE pair SET v = 0');
-ok(start_waiting($watcher, $late, bump('= 10600')), 'the batch escalates past it');
-$one->start('UPDATE pair SET v = 1; ROLLBACK');
-is(outcome($late->finish), '', 'a writer passes the escalation if the batch waits for it');
-must($late, 'COMMIT');
-is(outcome($_->finish), '', '... and nobody is a victim') for $one, $two;
-
 must($two, 'BEGIN; ' . bump('= 10400'));
 ok(start_waiting($watcher, $one, bump('> 0')), 'beside an open writer, a batch keeps locking rows');
 is(outcome($late->run('SELECT id FROM big WHERE id = 10500 FOR UPDATE NOWAIT')),

@@ -1,32 +1,31 @@
-# A batch blocks only its rows.  Beyond mgrepl.lock_memory, it blocks only the locks that conflict
-# with its own strength, and it does not fail where one server would wait.
+# A batch takes one lock for a table, and blocks exactly the rows that it would block on one server.
 
 use strict;
 use warnings;
 
 use MgCluster;
 use MgLocks qw(must outcome requests wait_released);
+use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
-my $rows = 70_000;
+my $rows      = 30_000;
+my $threshold = 2048;
 my $c = MgCluster->new(
 	nodes        => 3,
 	mode         => 'transparent',
 	calm         => 1,
 	fixed_leader => 1,
-	conf         => "mgrepl.retry_autocommit = 0\n",
-	setup        => qq{
+	conf  => "mgrepl.retry_autocommit = 0\nmax_prepared_transactions = 2\ndeadlock_timeout = 100ms\n",
+	setup => qq{
 CREATE TABLE big (id int PRIMARY KEY, v int);
 INSERT INTO big SELECT generate_series(1, $rows), 0;
-CREATE TABLE t (id int PRIMARY KEY, code int UNIQUE, v int);
+CREATE TABLE t (id int PRIMARY KEY, code numeric UNIQUE, v int);
 INSERT INTO t SELECT i, i, 0 FROM generate_series(1, 20) i;
 CREATE TABLE child (id int PRIMARY KEY, t int REFERENCES t)});
-my ($watcher, $batch, $neighbor, $other) = map { $c->session($_) } 2, 2, 2, 3;
-
-sub escalations { return $c->status(2, 'shortcut_escalation'); }
+my ($watcher, $batch, $neighbor, $other, $third) = map { $c->session($_) } 2, 2, 2, 3, 1;
 
 # Starts SQL.  Returns true when it waits for another transaction, or false if it ends first.
-# mgrepl.locks would also show a request in transit, such as an attempt to escalate without a wait.
+# mgrepl.locks would also show a request that only waits for the answer of a batch's node.
 sub start_waiting
 {
 	my ($session, $sql) = @_;
@@ -47,159 +46,185 @@ sub roll_back
 	return wait_released($watcher);
 }
 
-# ---- within the budget ----
-must($other, 'BEGIN; UPDATE big SET v = 1 WHERE id BETWEEN 20001 AND 32000');
-cmp_ok(requests($batch, 'UPDATE big SET v = 1 WHERE id <= 12000'), '<', 12_000 / 128 / 3,
-	'batches on two nodes run side by side, with large requests');
-roll_back($other);
-
-must($batch, 'BEGIN; DELETE FROM big WHERE id <= 12000');
-is(must($other, 'UPDATE big SET v = 1 WHERE id = 12001 RETURNING v'), 1,
-	'a batch does not block another row');
-ok(start_waiting($other, 'UPDATE big SET v = 1 WHERE id = 12000'), '... but its own');
-
-# The budget is that of the node.
-must($neighbor, q{SET mgrepl.lock_memory = '3MB'});
-must($neighbor, 'BEGIN; UPDATE t SET v = 1');
-is(escalations(), 0, 'a small transaction does not escalate beside it');
-must($neighbor, 'ROLLBACK');
-must($neighbor, 'BEGIN; SELECT FROM big WHERE id BETWEEN 20001 AND 30500 FOR KEY SHARE');
-is(escalations(), 1, 'a large one does, although it alone is within the budget');
-must($neighbor, 'UPDATE t SET v = 1');
-is(escalations(), 1, '... but not in a table of which it locks few rows');
-roll_back($batch, $neighbor);
-$other->finish;
-must($neighbor, 'BEGIN; SELECT FROM big WHERE id BETWEEN 20001 AND 30500 FOR KEY SHARE');
-is(escalations(), 1, 'the budget is free again afterwards');
-roll_back($neighbor);
-
-# ---- beyond the budget ----
-my @strengths = (
-	[ 'KEY SHARE', 'SELECT FROM t WHERE %s FOR KEY SHARE',                      '...xx.' ],
-	[ 'SHARE',     'SELECT FROM t WHERE %s FOR SHARE',                          '..xxx.' ],
-	[ 'update',    'UPDATE t SET v = 1 WHERE %s',                               '.xxxx.' ],
-	[ 'UPDATE',    'SELECT FROM t WHERE %s FOR UPDATE',                         'xxxxx.' ],
-	[ 'delete',    'DELETE FROM t WHERE %s',                                    'xxxxx.' ],
-	[ 'insert',    'INSERT INTO t SELECT id + 100, id + 100 FROM t WHERE %s', '.....x' ]);
-must($batch, q{SET mgrepl.lock_memory = '512B'});    # two locks
-for (@strengths)
+sub locks_of
 {
-	my ($name, $sql, $conflicts) = @$_;
-
-	for my $i (0 .. $#strengths)
-	{
-		my ($probe_name, $probe) = ($strengths[$i][0], sprintf $strengths[$i][1], 'id = 20');
-
-		must($batch, 'BEGIN; ' . sprintf $sql, 'id <= 10');
-		must($other, 'BEGIN');
-		if (substr($conflicts, $i, 1) eq 'x')
-		{
-			my $waits = start_waiting($other, $probe);
-			must($batch, 'ROLLBACK');
-			ok($other->finish->{ok} && $waits, "an escalated $name makes $probe_name wait");
-		}
-		else
-		{
-			ok($other->run($probe)->{ok}, "an escalated $name lets $probe_name pass");
-			must($batch, 'ROLLBACK');
-		}
-		roll_back($other);
-	}
+	my ($session, $type) = @_;
+	return must($watcher,
+		"SELECT count(*) FROM mgrepl.locks WHERE locktype = '$type' AND pid = " . $session->pid);
 }
 
-# Node 3 keeps a row, so it would not ask the leader for it.
+sub bump { my ($where) = @_; return "UPDATE big SET v = v + 1 WHERE $where"; }
+
+# ---- one batch ----
+my $last_held = $rows - 10;
+must($batch, "BEGIN; DELETE FROM big WHERE id <= $last_held");
+is(locks_of($batch, 'batch'), 1, 'a large transaction takes a batch lock');
+cmp_ok(locks_of($batch, 'tuple'), '<=', $threshold, '... and the leader lacks its further rows');
+is(must($other, bump("id = $rows RETURNING v")), 1, 'it does not block another row');
+is(outcome($other->run("SELECT FROM big WHERE id = $last_held FOR KEY SHARE NOWAIT")),
+	'55P03', 'NOWAIT fails for its own row');
+is(must($other, "SELECT id FROM big WHERE id > $rows - 300 ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED"),
+	$last_held + 1, 'SKIP LOCKED skips exactly its rows');
+ok(start_waiting($other, "INSERT INTO big VALUES ($last_held, 0)"), 'an insertion waits for its value');
+is(locks_of($batch, 'tuple'), $threshold + 1, '... and the leader then knows that row');
+must($batch, 'ROLLBACK');
+is(outcome($other->finish), '23505', '... and finds the duplicate after a rollback');
+
+must($batch, 'BEGIN; ' . bump('id <= 5000') . '; UPDATE t SET v = 0');
+is(locks_of($batch, 'batch'), 1, 'a table with few of its rows gets no batch lock');
+roll_back($batch);
+
+# The batch meets a lock that was there before it, and one that came while it waited.
+must($other, 'BEGIN; ' . bump('id = 10000'));
+ok(start_waiting($batch, 'BEGIN; ' . bump('id <= 12000')), 'a batch waits for an earlier holder');
+is(outcome($third->run("BEGIN; SET LOCAL lock_timeout = '1min'; " . bump('id = 10001'))),
+	'', '... and holds no later row meanwhile');
+must($other, 'COMMIT');
+MgCluster::wait_for('the wait for the later holder', sub {
+	must($watcher, 'SELECT count(*) FROM mgrepl.lock_blockers() WHERE blocker_pid = ' . $third->pid) });
+must($third, 'COMMIT');
+is(outcome($batch->finish) . must($batch, 'COMMIT; SELECT sum(v) FROM big WHERE id IN (10000, 10001)'),
+	4, '... and loses no update');
+
+# ---- savepoints ----
+must($batch, 'BEGIN; ' . bump('id <= 5000') . '; SAVEPOINT s; ' . bump('id BETWEEN 4000 AND 15000'));
+ok(start_waiting($other, 'SELECT id FROM big WHERE id = 15000 FOR UPDATE'), 'a row of a savepoint blocks');
+ok(start_waiting($third, 'SELECT id FROM big WHERE id = 4500 FOR UPDATE'), '... as does an earlier one');
+must($batch, 'ROLLBACK TO s');
+is(outcome($other->finish), 15000, 'a rollback to the savepoint frees its rows');
+is(outcome($other->run('SELECT FROM big WHERE id = 4600 FOR UPDATE NOWAIT')),
+	'55P03', '... but not those that were locked before it too');
+ok(!$third->finished, '... whose waiter stays');
+is(outcome($batch->run('DELETE FROM big WHERE id = 4500')), '', 'the batch passes that waiter');
+must($batch, 'ROLLBACK');
+is(outcome($third->finish), 4500, '... which continues at the end');
+
+# ---- two batches in one table ----
+must($other, 'BEGIN; ' . bump('id % 2 = 0'));
+cmp_ok(requests($batch, bump('id % 2 = 1')), '<', 12, 'a second batch needs few requests');
+must($batch, 'BEGIN; ' . bump('id % 2 = 1'));
+cmp_ok(locks_of($_, 'tuple'), '<=', $threshold, '... and its rows stay on its node') for $batch, $other;
+ok(start_waiting($other, bump("id = $rows - 1")), 'one batch waits for a row of the other');
+$batch->start(bump("id = $rows - 2"));
+MgCluster::wait_for('a victim', sub { 2 == grep { $_->finished } $batch, $other });
+is(join('', map { outcome($_->finish) } $batch, $other), '40P01', '... and a deadlock has one victim');
+roll_back($batch, $other);
+
+my $load = "INSERT INTO big SELECT $rows + g, 0 FROM generate_series(1, 20000) g";
+$_->start("$load WHERE g % 3 = " . ($_ == $batch ? 0 : $_ == $other ? 1 : 2)) for $batch, $other, $third;
+is(join('', map { outcome($_->finish) } $batch, $other, $third), '', 'three loads run side by side');
+must($batch, "DELETE FROM big WHERE id > $rows");
+
+# From here on, a transaction is a batch from its first row.
+must($_, 'SET mgrepl.lock_memory = 0') for $batch, $other, $third;
+my $before = must($watcher, 'SELECT sum(v) FROM big');
+for (1 .. 3)
+{
+	$_->start('BEGIN; ' . bump('id <= 3000') . '; COMMIT') for $batch, $other, $third;
+	is(join('', map { outcome($_->finish) } $batch, $other, $third), '', 'identical batches queue');
+}
+is(must($watcher, "SELECT sum(v) - $before FROM big"), 27_000, '... and lose no update');
+
+my $upsert = "INSERT INTO big SELECT $rows + generate_series(1, 300), 0 ON CONFLICT (id) DO";
+$batch->start("$upsert UPDATE SET v = big.v + 1");
+$other->start("$upsert UPDATE SET v = big.v + 1");
+is(join('', map { outcome($_->finish) } $batch, $other), '', 'so do identical upserts');
+is(must($third, "$upsert NOTHING; SELECT sum(v) FROM big WHERE id > $rows"), 300, '... with one result');
+must($_, 'RESET mgrepl.lock_memory') for $other, $third;
+
+# ---- strengths ----
+my @strengths = (
+	[ 'KEY SHARE', 'SELECT FROM t WHERE %s FOR KEY SHARE',                    '...xx.' ],
+	[ 'SHARE',     'SELECT FROM t WHERE %s FOR SHARE',                        '..xxx.' ],
+	[ 'update',    'UPDATE t SET v = 1 WHERE %s',                             '.xxxx.' ],
+	[ 'UPDATE',    'SELECT FROM t WHERE %s FOR UPDATE',                       'xxxxx.' ],
+	[ 'delete',    'DELETE FROM t WHERE %s',                                  'xxxxx.' ],
+	[ 'insert',    'INSERT INTO t SELECT id + 100, id + 100 FROM t WHERE %s', '.....x' ]);
+for (@strengths)
+{
+	my ($name, $sql, $expected) = @$_;
+	my $got = '';
+
+	for my $probe (map { $_->[1] } @strengths)
+	{
+		must($batch, 'BEGIN; ' . sprintf $sql, 'id <= 10');
+		must($other, 'BEGIN; ' . sprintf $probe, 'id = 20');
+		$got .= start_waiting($other, sprintf $probe, 'id = 10') ? 'x' : '.';
+		must($batch, 'ROLLBACK');
+		$got .= outcome($other->finish) =~ s/\s//gr;
+		roll_back($other);
+	}
+	is($got, $expected, "$name blocks what it does on one server");
+}
+
+must($batch, 'BEGIN; UPDATE t SET code = code * 1.0, id = 50 WHERE id = 1');
+ok(start_waiting($other, 'INSERT INTO t VALUES (51, 1)'), 'a value that is replaced by an equal one blocks');
+must($batch, 'ROLLBACK');
+is(outcome($other->finish), '23505', '... and remains');
+
+# ---- shortcuts of other nodes ----
 MgCluster::wait_for('node 3 to keep the row',
 	sub { requests($other, 'UPDATE t SET v = v WHERE id = 10') == 0 });
 must($batch, 'BEGIN; UPDATE t SET v = v + 1 WHERE id <= 10');
 ok(start_waiting($other, 'BEGIN; UPDATE t SET v = v + 1 WHERE id = 10 RETURNING v'),
-	'an escalation stops the node that keeps the row');
-must($batch, 'COMMIT');
-is(outcome($other->finish) . outcome($other->run('COMMIT')), 2, '... which loses no update');
+	'a batch stops the node that keeps the row');
+must($third, 'SET mgrepl.retry_autocommit = 1');
+ok(start_waiting($third, 'UPDATE t SET v = v + 1 WHERE id = 9 RETURNING v'), '... and a single statement');
+is(outcome($batch->run('COMMIT')), '', 'the batch commits');
+is(outcome($other->finish) . outcome($third->finish) . outcome($other->run('COMMIT')),
+	22, '... and no update is lost');
 
 must($batch, 'BEGIN; UPDATE t SET v = v + 1 WHERE id <= 10');
-my $single = $c->session(1);
-ok(start_waiting($single, 'UPDATE t SET v = v + 1 WHERE id = 9 RETURNING v'),
-	'a single statement waits for it, too');
-ok(start_waiting($other, 'SELECT id FROM t WHERE id = 20 FOR UPDATE SKIP LOCKED'),
-	'... and so does SKIP LOCKED');
-is(outcome($batch->run('COMMIT')), '', 'the batch commits');
-is(outcome($single->finish) . ' ' . outcome($other->finish), '3 20', '... and so do the others');
-
-must($batch, 'BEGIN; INSERT INTO child SELECT id, id FROM t ORDER BY id');
-ok(start_waiting($other, 'BEGIN; SELECT FROM t WHERE id = 20 FOR UPDATE'),
-	'a load protects the rows that it references');
-is(outcome($batch->run('COMMIT')) . outcome($other->finish), '', '... and commits');
-roll_back($other);
-
-# The insertion requests its own value and the referenced row together.
-must($other, 'BEGIN; INSERT INTO child VALUES (100, NULL)');
-must($other, q{SET LOCAL lock_timeout = '100ms'; SET LOCAL statement_timeout = '1min'});
-must($batch, 'BEGIN; SELECT FROM t WHERE id <= 10 FOR UPDATE');
-is(outcome($other->run('INSERT INTO child VALUES (101, 20)')), '55P03',
-	'lock_timeout ends the wait for an escalation in a referenced table');
-roll_back($batch, $other);
-
-must($batch, 'BEGIN; SAVEPOINT s; UPDATE t SET v = 0; ROLLBACK TO s');
-is(outcome($other->run('UPDATE t SET v = 7 WHERE id = 10')), '',
-	'an escalation ends with its savepoint');
-must($batch, 'UPDATE t SET v = v + 1 WHERE id <= 10');
 must($other, 'SET mgrepl.mode = optimistic');
 must($other, 'BEGIN; UPDATE t SET v = 0 WHERE id = 10');
 must($batch, 'COMMIT');
-is(outcome($other->run('COMMIT')), '40001', 'an optimistic writer of an escalated row fails');
+is(outcome($other->run('COMMIT')), '40001', 'an optimistic writer of its row fails');
 must($other, 'RESET mgrepl.mode');
-is(must($other, 'SELECT v FROM t WHERE id = 10'), 8, '... and changes nothing');
 
-# ---- beside a holder of another row ----
-must($other, "BEGIN; UPDATE big SET v = 5 WHERE id = $rows");
-ok(start_waiting($batch, "BEGIN; UPDATE big SET v = 0 WHERE id < $rows"),
-	'far beyond the budget, a batch waits for its escalation');
-is(outcome($other->run("UPDATE big SET v = 5 WHERE id = $rows - 1; COMMIT")), '',
-	'... but the holder can finish');
-is(outcome($batch->finish), '', '... and the batch continues');
+# ---- foreign keys and prepared transactions ----
+must($batch, 'BEGIN; INSERT INTO child SELECT g, 1 + g % 10 FROM generate_series(1, 100) g');
+is(outcome($other->run('UPDATE t SET v = 0 WHERE id = 10; DELETE FROM t WHERE id = 20')),
+	'', 'a load lets others update the rows that it references, and delete the rest');
+ok(start_waiting($other, 'DELETE FROM t WHERE id = 10'), '... but not delete those');
+is(outcome($batch->run('COMMIT')) . outcome($other->finish), '23503', '... and its references count');
+
+my $blocked = 'SELECT 0 = ANY (pg_blocking_pids(' . $other->pid . '))';
+must($batch, 'BEGIN; UPDATE t SET v = 5');
+ok(start_waiting($other, 'UPDATE t SET v = v + 1 WHERE id = 19 RETURNING v'), 'a writer waits for a batch');
+must($batch, q{PREPARE TRANSACTION 'p'});
+$c->wait_sql(3, $blocked, 't');
+must($batch, q{COMMIT PREPARED 'p'});
+is(outcome($other->finish), 6, '... until that is committed as a prepared transaction');
+
+# ---- memory ----
+my $maps = '/proc/' . $c->provider_pid(2) . '/maps';
+sub mapped_files { return scalar(() = slurp_file($maps) =~ m{/(?:\#\d+|long[.]\d+[.]tmp) [(]deleted[)]}g); }
+
+must($batch, "BEGIN; SET LOCAL mgrepl.lock_memory = '10MB'; " . bump('true'));
+is(outcome($other->run("SELECT FROM big WHERE id = $rows FOR UPDATE NOWAIT")) . mapped_files(),
+	'55P030', 'the rows of a batch are in memory within mgrepl.lock_memory');
 roll_back($batch);
-
-sub excess_rows { return $c->status(2, 'shortcut_excess_rows'); }
-
-must($other, "BEGIN; UPDATE big SET v = 6 WHERE id = $rows");
-must($batch, q{BEGIN; SET LOCAL lock_timeout = '1h'});
-ok(start_waiting($batch, "UPDATE big SET v = 0 WHERE id < $rows"),
-	'at twice the budget, a batch with lock_timeout waits too');
-must($other, 'ROLLBACK');
-is(outcome($batch->finish) . excess_rows(), 0, '... and has then locked all its rows');
-
-# That batch keeps the node's budget exhausted, with a margin for the steps in which it reports.
-must($batch, q{SET LOCAL mgrepl.lock_memory = '256MB'});
-must($batch, "INSERT INTO big SELECT $rows + generate_series(1, 2000), 0");
-must($neighbor, q{SET mgrepl.lock_memory = '512B'});
-must($other,    'BEGIN; UPDATE t SET v = 6 WHERE id = 20');
-ok(start_waiting($neighbor, 'BEGIN; SELECT FROM t WHERE id <= 10 FOR UPDATE SKIP LOCKED'),
-	'so does one with SKIP LOCKED');
-must($other, 'ROLLBACK');
-is(outcome($neighbor->finish) . excess_rows(), 0, '... with the same result');
-must($neighbor, 'ROLLBACK');
-
-# The first rows are locked before lock_timeout is set, because it also limits their round trips.
-must($other,    'BEGIN; UPDATE t SET v = 6 WHERE id = 20');
-must($neighbor, q{BEGIN; UPDATE t SET v = 0 WHERE id <= 2; SET LOCAL lock_timeout = '100ms'});
-is(outcome($neighbor->run('UPDATE t SET v = 0 WHERE id <= 10')), '',
-	'lock_timeout ends that wait without an error');
-cmp_ok(excess_rows(), '>', 0, '... and leaves the further rows to certification');
-roll_back($batch, $neighbor, $other);
+must($batch, 'BEGIN; ' . bump('true'));
+is(outcome($other->run("SELECT FROM big WHERE id = $rows FOR UPDATE NOWAIT")), '55P03',
+	'the rows beyond it are locked too');
+cmp_ok(mapped_files(), '>', 0, '... and are in files');
+roll_back($batch);
+ok(MgCluster::wait_for('the end of the files', sub { !mapped_files() }), '... which end with the batch');
 
 # ---- a new leader ----
-must($batch, 'RESET mgrepl.lock_memory');
-must($batch, 'BEGIN; UPDATE big SET v = v + 1 WHERE id <= 40000');
-must($neighbor, 'SET mgrepl.lock_memory = 0; BEGIN; UPDATE t SET v = 0 WHERE id = 1');
+must($batch, 'RESET mgrepl.lock_memory; UPDATE big SET v = 0 WHERE id IN (20000, 25000)');
+must($batch, 'BEGIN; ' . bump('id <= 20000'));
 is($c->leader(2), 1, 'node 1 leads');
-$single->quit;
+$third->quit;
 $c->node(1)->stop;
-$single = $c->session(3);
-ok(start_waiting($other, 'UPDATE big SET v = v + 1 WHERE id = 40000 RETURNING v'),
-	'the next leader knows the last row of a batch');
-ok(start_waiting($single, 'UPDATE t SET v = v + 1 WHERE id = 1 RETURNING v'),
-	'... and an escalation');
-must($_, 'COMMIT') for $batch, $neighbor;
-is(outcome($other->finish) . outcome($single->finish), '21', '... and no update is lost');
+$third = $c->session(3);
+ok(start_waiting($other, bump('id = 20000 RETURNING v')), 'the next leader finds the last row of a batch');
+must($third, 'BEGIN; ' . bump('id = 25000'));
+ok(start_waiting($batch, bump('id > 20000')), 'the batch learns of a lock that this leader has granted');
+must($third, 'COMMIT');
+is(outcome($batch->finish) . outcome($batch->run('COMMIT')) . outcome($other->finish),
+	2, '... and no update is lost');
+is(must($other, 'SELECT v FROM big WHERE id = 25000'), 2, '... in either row');
+is($c->status(2, 'shortcut_escalation'), 0, 'no batch has escalated');
 
 done_testing();

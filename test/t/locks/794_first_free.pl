@@ -133,7 +133,7 @@ for my $case (
 }
 must($other, 'ROLLBACK');
 is_deeply([ attempt(first_of('job'), "BEGIN; SET LOCAL mgrepl.lock_memory = 0") ],
-	[ 11, 0 ], 'beyond the budget, rows are requested as usual');
+	[ 11, 0 ], 'a batch requests its rows one by one');
 
 # ---- a cursor ----
 must($worker,

@@ -29,10 +29,9 @@ $conf .= "max_locks_per_transaction = 128\n";
 
 my $plain = MgCluster->lone_server(without_library => 1, conf => "wal_level = logical\n$conf");
 
-# The workloads' batches exceed this budget.
 $MgWorkload::major = $plain->major;
 my $cluster = MgCluster->new(mode => 'transparent', calm => 1,
-	conf => $MgStream::conf . $conf . "mgrepl.lock_memory = 2500kB\n");
+	conf => $MgStream::conf . $conf);
 $_->sql(1, 'CREATE ROLE app LOGIN') for $plain, $cluster;
 MgStream::create($_) for $plain, $cluster;
 
@@ -122,9 +121,9 @@ sub total { my ($name) = @_; return sum map { $cluster->status($_, $name) } $clu
 
 sub check_shortcuts
 {
-	# Excess rows can cause an error that one server does not have, so test 740 covers them.
+	# Escalations and excess rows occur only during the upgrade from 1.7, which test 972 covers.
 	my @names = split /\n/, $cluster->sql(1, q{SELECT name FROM mgrepl.status
-		WHERE name ~ '^shortcut_' AND name <> 'shortcut_excess_rows'});
+		WHERE name ~ '^shortcut_' AND name NOT IN ('shortcut_escalation', 'shortcut_excess_rows')});
 
 	ok(@names > 0, 'the shortcuts have counters');
 	push @names, 'wal_writer_deferrals' if $cluster->sql(1, 'SHOW server_version_num') < 170_000;

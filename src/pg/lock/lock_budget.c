@@ -1,9 +1,9 @@
 /*
- * pg/node/lock_budget.c - see lock_budget.h.
+ * pg/lock/lock_budget.c - see lock_budget.h.
  */
 #include "postgres.h"
 
-#include "pg/node/lock_budget.h"
+#include "pg/lock/lock_budget.h"
 #include "pg/node/lock_slots.h"
 #include "pg/util/guc.h"
 

@@ -1,5 +1,5 @@
 /*
- * pg/node/lock_budget.h - the limit on the cluster-wide locks of this node, mgrepl.lock_memory.
+ * pg/lock/lock_budget.h - the limit on this node's row locks in release 1.7, for escalate.c.
  *
  * The budget is shared by all sessions, but only a large transaction is ever over it.  The others
  * go on as usual beside a batch that has used it up.  Sessions report their locks in steps, so a
