@@ -178,6 +178,7 @@ on_post_parse_analyze(ParseState *pstate, Query *query, MgJumbleState *jstate)
 {
 	mgrepl_cron_before_statement(pstate, query);
 	mgrepl_restored_dump_filter_insert(pstate, query);
+	mgrepl_group_reads_after_analysis(pstate, query);
 	if (prev_post_parse_analyze != NULL)
 		prev_post_parse_analyze(pstate, query, jstate);
 }

@@ -23,6 +23,8 @@ $q->sql(1, q{
 		AS 'BEGIN RETURN (SELECT balance FROM account WHERE id = $1); END';
 	CREATE FUNCTION cash_now() RETURNS int STABLE LANGUAGE plpgsql
 		AS 'BEGIN RETURN (SELECT balance FROM cash); END';
+	CREATE FUNCTION total_of(a int, b int) RETURNS bigint LANGUAGE plpgsql AS
+		'BEGIN RETURN balance_of(a) + balance_of(b) + cash_now(); END';
 	CREATE OPERATOR ### (rightarg = int, function = balance_of);
 	CREATE FUNCTION hidden(int) RETURNS int STABLE LANGUAGE plpgsql
 		AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN ### $1; END';
@@ -139,6 +141,7 @@ $gate->quit;
 my $backend = $gb->sql(1, "SELECT pid $of_one");
 END { kill 'CONT', $backend if $backend; }
 for my $read ($total, "$repeatable; $total; END", 'SELECT stable_sum() + cash_now()',
+	"SELECT total_of($in_a, $in_b)",
 	"SELECT sum(balance_of(id)) + cash_now() FROM (VALUES ($in_a), ($in_b)) v (id)",
 	"$sum WHERE id <> cash_now() - 5000 HAVING sum(balance) + cash_now() <> 0")
 {

@@ -354,3 +354,27 @@ mgrepl_footprint_add_calls(MgFootprint *footprint, const PlannedStmt *plan, cons
 	if (sum.reads_shards)
 		mgrepl_footprint_add_all_groups(footprint);
 }
+
+static bool
+add_prediction(Oid function, void *sum)
+{
+	combine(sum, predict(function, 0));
+	return false;
+}
+
+static bool
+add_predictions(Node *node, void *sum)
+{
+	return node != NULL && (check_functions_in_node(node, add_prediction, sum) ||
+							expression_tree_walker(node, add_predictions, sum));
+}
+
+bool
+mgrepl_footprint_has_several_queries(Node *expression)
+{
+	Prediction	sum = {0};
+
+	refresh_cache();
+	(void) add_predictions(expression, &sum);
+	return sum.reads_shards && sum.n_queries == SEVERAL;
+}

@@ -33,6 +33,9 @@ extern void mgrepl_footprint_add_tables(MgFootprint *footprint, const PlannedStm
 extern void mgrepl_footprint_add_calls(MgFootprint *footprint, const PlannedStmt *plan,
 									   const List *functions);
 
+/* Are the expression's functions predicted to run several queries, of which one reads shards? */
+extern bool mgrepl_footprint_has_several_queries(Node *expression);
+
 extern void mgrepl_footprint_add_all_groups(MgFootprint *footprint);
 extern bool mgrepl_footprint_is_empty(const MgFootprint *footprint);
 

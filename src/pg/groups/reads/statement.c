@@ -302,6 +302,19 @@ mgrepl_group_reads_start(QueryDesc *query, int flags, ExecutorStart_hook_type st
 	list_free(starting.functions);
 }
 
+/*
+ * PL/pgSQL evaluates a simple expression without the executor, so the queries of its functions
+ * would each have their own snapshots in the groups.  A query with sublinks is not simple, and the
+ * planner accepts the flag without any.
+ */
+void
+mgrepl_group_reads_after_analysis(const ParseState *state, Query *query)
+{
+	if (state->p_pre_columnref_hook != NULL && query->commandType == CMD_SELECT &&
+		query->rtable == NIL && !query->hasSubLinks && mgrepl_map_has_groups())
+		query->hasSubLinks = mgrepl_footprint_has_several_queries((Node *) query->targetList);
+}
+
 void
 mgrepl_group_reads_note_function(Oid function)
 {

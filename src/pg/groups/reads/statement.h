@@ -11,9 +11,13 @@
 #include "postgres.h"
 
 #include "executor/executor.h"
+#include "parser/parse_node.h"
 
 /* From _PG_init.  Defines the setting, and takes over the tags of the links. */
 extern void mgrepl_group_reads_install(void);
+
+/* Call after parse analysis.  Can keep PL/pgSQL from evaluating an expression by itself. */
+extern void mgrepl_group_reads_after_analysis(const ParseState *state, Query *query);
 
 /*
  * Call these before a statement reads anything.  The first call of a REPEATABLE READ transaction
