@@ -78,6 +78,7 @@ vertex_of_locker(graph *g, mg_locker *locker)
 		locker->mark = g->base + add_vertex(g, locker);
 		locker->is_awaited = false;
 	}
+	MG_ASSERT(locker->mark - g->base <= g->n_vertices);
 	return (uint32_t) (locker->mark - g->base);
 }
 
@@ -92,6 +93,7 @@ add_edge_to_blocker(graph *g, uint32_t from, mg_locker *blocker)
 static uint32_t
 vertex_of_holders(graph *g, mg_lock *head)
 {
+	MG_ASSERT(head->granted && mg_lock_is_head(head));
 	if (head->mark <= g->base)
 	{
 		uint32_t	v = add_vertex(g, NULL);
@@ -109,6 +111,7 @@ add_queue(graph *g, mg_lock *head)
 {
 	uint32_t	earlier = 0;
 
+	MG_ASSERT(!head->granted && mg_lock_is_head(head));
 	if (head->mark > g->base)
 		return;
 	MG_FOR_EACH_IN_CLASS(g->table, lock, head)
@@ -117,6 +120,7 @@ add_queue(graph *g, mg_lock *head)
 
 		lock->mark = g->base + v;
 		add_edge(g, v, vertex_of_locker(g, lock->locker));
+		MG_ASSERT(lock == head || lock->prev->since < lock->since);
 		if (earlier != 0)
 			add_edge(g, v, earlier);
 		earlier = v;
@@ -202,6 +206,7 @@ reach(graph *g, uint32_t v, uint32_t parent)
 {
 	vertex	   *x = &g->vertices[v];
 
+	MG_ASSERT(x->order == 0);
 	x->order = x->low = ++g->n_reached;
 	x->parent = parent;
 	x->below = g->top;
@@ -219,6 +224,7 @@ close_component(graph *g, uint32_t root)
 	{
 		vertex	   *x = &g->vertices[g->top];
 
+		MG_ASSERT(g->top != 0 && x->is_stacked);
 		x->is_stacked = false;
 		if (x->locker != NULL)
 			x->locker->is_on_cycle = is_cycle;
@@ -270,6 +276,7 @@ mg_lock_find_cycles(mg_lock_table *t)
 	for (uint32_t v = 1; v <= g.n_vertices; v++)
 		if (g.vertices[v].order == 0)
 			search_from(&g, v);
+	MG_ASSERT(g.top == 0 && g.n_reached == g.n_vertices);
 	t->last_mark += g.n_vertices;
 	mg_free(g.vertices);
 	mg_free(g.edges);

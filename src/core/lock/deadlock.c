@@ -41,6 +41,7 @@ mg_lock_table_search(mg_lock_table *t)
 	t->futile_allowance = t->steps - before;
 	while (!mg_list_is_empty(&t->checking))
 		mg_locker_note_check(t, MG_LIST_ITEM(mg_locker, check, t->checking.next));
+	MG_ASSERT(!t->graph_changed);
 	if (t->n_passable == 0)
 		return;
 	MG_FOR_EACH_WAITER(t, locker)
@@ -111,6 +112,7 @@ mg_locker_resolve_cycle(mg_lock_table *t, mg_locker *suspect)
 	uint64_t	before = t->steps;
 	mg_cycle	cycle = mg_locker_find_cycle(t, suspect, false);
 
+	MG_ASSERT(mg_list_is_linked(&suspect->check));
 	mg_list_leave(&suspect->check);
 	if (cycle.n > 0)
 	{

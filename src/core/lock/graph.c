@@ -84,6 +84,7 @@ visit(search *s, mg_locker *from, mg_locker *locker, bool is_soft)
 static void
 follow_holders(search *s, const mg_lock *lock, mg_lock *head)
 {
+	MG_ASSERT(head->granted);
 	if (head->mark == s->mark)
 		return;
 	if ((lock->op.flags & MG_LOCK_BARRIER) == 0)
@@ -98,6 +99,7 @@ follow_queue(search *s, const mg_lock *lock, mg_lock *head)
 {
 	const mg_lock *other = head->mark == s->mark ? head->locker->unvisited : head;
 
+	MG_ASSERT(mg_locker_awaited(head->locker) == head);
 	for (; other != NULL && other->since < lock->since; other = other->next, s->table->steps++)
 		visit(s, lock->locker, other->locker, true);
 	head->mark = s->mark;
@@ -178,6 +180,7 @@ mg_locker_find_cycle(mg_lock_table *t, mg_locker *waiter, bool soft)
 		return cycle;
 	for (mg_wait wait = s.arrival; wait.locker != NULL; wait = wait.locker->reached_by)
 		cycle.n++;
+	MG_ASSERT(cycle.n > 1);
 	cycle.waits = mg_alloc(cycle.n * sizeof(mg_wait));
 	at = cycle.n;
 	for (mg_wait wait = s.arrival; wait.locker != NULL; wait = wait.locker->reached_by)
@@ -269,6 +272,7 @@ mg_locker_ddl_victim(mg_lock_table *t, const mg_locker *locker)
 	victim = s.arrival.locker;
 	while (victim->reached_by.locker != NULL)
 		victim = victim->reached_by.locker;
+	MG_ASSERT(mg_list_is_linked(&victim->delaying));
 	cycle = mg_locker_find_cycle(t, victim, true);
 	mg_free(cycle.waits);
 	return cycle.n == 0 ? victim : NULL;

@@ -77,6 +77,7 @@ split_bucket(mg_lock_table *t)
 static void
 merge_bucket(mg_lock_table *t)
 {
+	MG_ASSERT(t->n_split < t->n_buckets && t->n_buckets >= BUCKETS_KEPT);
 	if (t->n_split == 0)
 	{
 		t->n_buckets /= 2;

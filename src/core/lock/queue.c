@@ -58,6 +58,7 @@ join_class(mg_lock_table *t, mg_lock *lock)
 	mg_lock    *head = *link;
 	mg_lock    *before = head != NULL ? head->prev : NULL;
 
+	MG_ASSERT(head != lock && (head == NULL || mg_lock_is_head(head)));
 	t->n_passable += is_passable(lock);
 	while (!lock->granted && before != NULL && before->since > lock->since)
 	{
@@ -87,6 +88,7 @@ leave_class(mg_lock_table *t, const mg_lock *lock)
 	mg_lock    *head = *link;
 
 	MG_ASSERT(head != NULL);
+	MG_ASSERT(t->n_passable > 0 || !is_passable(lock));
 	t->n_passable -= is_passable(lock);
 	if (lock != head)
 	{
@@ -178,6 +180,7 @@ mg_lock_enqueue(mg_lock_table *t, mg_lock *lock)
 void
 mg_lock_dequeue(mg_lock_table *t, mg_lock *lock)
 {
+	MG_ASSERT(lock->object != NULL);
 	leave_class(t, lock);
 	note_change(t, lock);
 	if (lock->object->classes == NULL)
@@ -211,6 +214,7 @@ mg_lock_let_pass(mg_lock_table *t, mg_lock *lock)
 bool
 mg_lock_conflicts_with_class(const mg_lock *lock, const mg_lock *head)
 {
+	MG_ASSERT(lock->object == head->object && mg_lock_is_head(head));
 	if (mg_lock_is_escalation(&lock->op) || mg_lock_is_escalation(&head->op) ||
 		is_barrier(head) || (is_barrier(lock) && !head->granted))
 		return false;
@@ -222,12 +226,14 @@ mg_lock_conflicts_with_class(const mg_lock *lock, const mg_lock *head)
 bool
 mg_lock_awaits_holder(const mg_lock *lock, const mg_lock *holder)
 {
+	MG_ASSERT(holder->granted && !lock->granted);
 	return !is_barrier(lock) || holder->since < lock->since;
 }
 
 bool
 mg_lock_passes_queue(mg_lock_table *t, const mg_lock *lock)
 {
+	MG_ASSERT(lock->object != NULL && !lock->granted);
 	if (lock->held != 0 || lock->op.kind != MG_LOCK_ROW)
 		return lock->held != 0;
 	MG_FOR_EACH_CLASS(t, head, lock->object)
