@@ -73,6 +73,12 @@ sub _is_serializable
 	return any { _same($got, $one_server->($_), @holder, @other, 'rows') } @variants;
 }
 
+sub _deadlocks
+{
+	my ($outcome) = @_;
+	return MgPairs::Runner::text_of($outcome) =~ /ERROR 40P01/;
+}
+
 sub _fails_to_serialize
 {
 	my ($outcome) = @_;
@@ -161,7 +167,7 @@ sub _acts_as_share
 	my $shared = $one_server->('shared');
 
 	return _same($got, $shared, qw(held waits meeting later end rows))
-	  || all { MgPairs::Runner::text_of($_) =~ /ERROR 40P01/ } $got, $shared;
+	  || (_deadlocks($got) && _deadlocks($shared));
 }
 
 # Returns true if one text takes KEY SHARE, and the other locks FOR UPDATE because it assigns a key.
@@ -334,6 +340,22 @@ our @entries = (
 		explains => sub {
 			my ($pair, $got, @others) = @_;
 			return $pair->{shape}{name} eq 'overlap' && _waits_then_continues($got, @others);
+		},
+	},
+	{
+		dimensions => ['maintenance'],
+		manual => 'whatever the order of the indexes',
+		reason => 'All nodes lock values in one order, although maintenance reorders the indexes of one.',
+		case   => {
+			shape         => shape('unique'),
+			alters_schema => 1,
+			maintenance   => [ 2, 'REINDEX INDEX CONCURRENTLY t_pkey' ],
+			held          => ['INSERT INTO t (id, u) VALUES ($1 + 3, $1 + 3)'],
+			meeting       => in_block('INSERT INTO t (id, u) VALUES ($1 + 4, $1 + 3)'),
+			later         => ['INSERT INTO t (id, u) VALUES ($1 + 4, $1 + 4)'] },
+		explains => sub {
+			my (undef, $got, undef, $one_server) = @_;
+			return _deadlocks($got) && _deadlocks($one_server->('unmaintained'));
 		},
 	},
 	{

@@ -299,6 +299,7 @@ sub _run_serially
 #   held only       the holder omits its later statements
 #   patient         the second session omits NOWAIT and SKIP LOCKED
 #   shared          FOR SHARE replaces FOR KEY SHARE
+#   unmaintained    no maintenance precedes the pair
 #   first SQL       the holder starts with this statement
 #   holder second   these transactions run serially; any order and subset is valid
 sub variants
@@ -318,6 +319,7 @@ sub variants
 		  : $name eq 'held only' ? $self->run({ %$pair, later   => undef },     $end)
 		  : $name eq 'patient'   ? $self->run({ %$pair, meeting => \@patient }, $end)
 		  : $name eq 'shared'    ? $self->run({ %$pair, %shared }, $end)
+		  : $name eq 'unmaintained' ? $self->run({ %$pair, maintenance => undef }, $end)
 		  : $first               ? $self->run({ %$pair, begin   => "$pair->{begin}; $first" }, $end)
 		  :                        $self->_run_serially($pair, $end, split / /, $name);
 	};
