@@ -1084,7 +1084,8 @@ mgrepl_ddl_plan_and_run(const DdlCall *call)
 	Node	   *parsetree = call->pstmt->utilityStmt;
 	int			depth = mgrepl_across_depth();
 
-	if (depth == 0 || (!IsA(parsetree, TruncateStmt) && GetCommandLogLevel(parsetree) != LOGSTMT_DDL))
+	if (depth == 0 ||
+		(!IsA(parsetree, TruncateStmt) && GetCommandLogLevel(parsetree) != LOGSTMT_DDL))
 	{
 		plan_and_run(unconstify(DdlCall *, call));
 		return;

@@ -7,8 +7,8 @@
  *
  * A fast-path function call has no statement, so it waits in the object access hook.
  *
- * Background workers of other extensions and walsenders wait in the planner and executor hooks.  The
- * snapshot of a walsender's transaction can belong to a slot, so it waits at BEGIN instead.
+ * Background workers of other extensions and walsenders wait in the planner and executor hooks.
+ * The snapshot of a walsender's transaction can belong to a slot, so it waits at BEGIN instead.
  *
  * Current rows do not depend on that patch.  If it has missed a client's statement, the executor
  * hook waits.  The statement may then have failed to find a new table, which is a visible error.

@@ -154,8 +154,9 @@ for my $target ('TABLE s.tree', 'SCHEMA s', '(TABLESPACE pg_default) TABLE s.lea
 	$c->refuses(1, 'REINDEX TABLE CONCURRENTLY s.leaf', '0A000', qr/on this node only/,
 		'REINDEX CONCURRENTLY is refused after a change');
 	$c->sql(1, "REINDEX $target");
-	is($c->sql(2, "SET enable_seqscan = off; SELECT id FROM s.tree WHERE outer_part(id) = 1 + $offset"),
-		1, "REINDEX $target rebuilds the index on another node");
+	my $lookup = "SELECT id FROM s.tree WHERE outer_part(id) = 1 + $offset";
+	is($c->sql(2, "SET enable_seqscan = off; $lookup"), 1,
+		"REINDEX $target rebuilds the index on another node");
 }
 is($c->try(2, 'REINDEX TABLE CONCURRENTLY s.leaf')->{err}, '', 'which ends the refusal');
 
@@ -194,8 +195,8 @@ for my $before ([], [ 'BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ',
 {
 	my ($run, $out);
 	while_lagging('walsender', sub {
-		$run = IPC::Run::start([ @walsender, map { ('-c', $_) } @$before, 'SELECT count(*) FROM t' ],
-			'>&', \$out);
+		my @commands = map { ('-c', $_) } @$before, 'SELECT count(*) FROM t';
+		$run = IPC::Run::start([ @walsender, @commands ], '>&', \$out);
 		return sub { $run->pumpable && $run->pump_nb; return $out =~ /^\d+$/m };
 	});
 	$run->finish;
@@ -234,7 +235,8 @@ END $$;
 CREATE TRIGGER run BEFORE INSERT ON outer_side FOR EACH ROW EXECUTE FUNCTION run();
 SQL
 my $insert = 'INSERT INTO place SELECT generate_series(1, 3), 1';
-my $overtake = "SET test.sql = 'INSERT INTO place VALUES (9, 2); COMMENT ON TABLE t IS NULL'; $insert";
+my $overtake =
+  "SET test.sql = 'INSERT INTO place VALUES (9, 2); COMMENT ON TABLE t IS NULL'; $insert";
 is($c->try(1, "$message; $overtake")->{err}, '', 'without a slot, nothing is refused');
 
 $c->sql(2, q{SELECT FROM pg_create_logical_replication_slot('ordinary', 'test_decoding')});

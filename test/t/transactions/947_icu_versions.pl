@@ -25,7 +25,8 @@ ucol_getVersion(const UCollator *collator, UVersionInfo version)
 }
 
 int32_t
-ucol_getSortKey(const UCollator *collator, const UChar *text, int32_t len, uint8_t *key, int32_t size)
+ucol_getSortKey(const UCollator *collator, const UChar *text, int32_t len, uint8_t *key,
+				int32_t size)
 {
 	int32_t		needed = NEXT(ucol_getSortKey)(collator, text, len, key, size);
 
@@ -34,8 +35,9 @@ ucol_getSortKey(const UCollator *collator, const UChar *text, int32_t len, uint8
 	return needed;
 }
 C
-system_or_bail(qw(gcc -D_GNU_SOURCE -shared -fPIC),
-	'-I' . (run_command([qw(pg_config --includedir)]))[0], '-o', "$tmp/icu.so", "$tmp/icu.c", '-ldl');
+my ($includes) = run_command([qw(pg_config --includedir)]);
+system_or_bail(qw(gcc -D_GNU_SOURCE -shared -fPIC), "-I$includes",
+	'-o', "$tmp/icu.so", "$tmp/icu.c", '-ldl');
 
 MgLogs::expect(qr/version mismatch/);
 
@@ -47,7 +49,8 @@ my $c = MgCluster->new(nodes => 2, calm => 1, main => 'postgres', mode => 'optim
 # Node 2 commits its change before it has applied that of node 1.  Returns its SQLSTATE.
 sub race
 {
-	my ($first, $second) = map { "UPDATE login SET n = n + 1 WHERE name = '$_'" } @_;
+	my @names = @_;
+	my ($first, $second) = map { "UPDATE login SET n = n + 1 WHERE name = '$_'" } @names;
 	my $session = $c->session(2);
 	my $pid = $session->pid;
 
