@@ -465,6 +465,7 @@ set_sequence(Oid relid, int64 value, bool called)
 	PreventCommandIfReadOnly("setval()");
 	PreventCommandIfParallelMode("setval()");
 	require_in_bounds(rel, value);
+	mgrepl_login_require();
 	mgrepl_read_index_verify_lease();	/* no rollback would undo the value */
 	forward = how_forward(seq, value, called);
 	if (forward != 0)

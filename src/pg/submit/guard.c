@@ -244,8 +244,10 @@ mgrepl_guard_await_enforced(mg_guard guard)
 	if (is_enforced(guard, seqno))
 		return;
 	ereport(WARNING,
-			(errmsg("the change is committed, but might not be in effect on all nodes yet"),
-			 errdetail("The wait for the other nodes was canceled, or they did not respond.")));
+			(errmsg("the change is committed, but might not be in effect on all nodes yet: %s",
+					ProcDiePending ? "terminating the connection due to administrator command" :
+					QueryCancelPending ? "canceling the wait due to user request" :
+					"this node has lost contact with the cluster")));
 
 	/* As with synchronous standbys, the session goes on, or ends without reporting success. */
 	if (ProcDiePending)
