@@ -1,0 +1,202 @@
+# A transaction on a stalled node does not commit after it has lost its locks, its read lease, a
+# privilege or its block of sequence values.  Transactions that have lost nothing commit.
+
+use strict;
+use warnings;
+
+use Carp;
+use Cwd;
+use FindBin;
+use MgCluster;
+use MgLocks qw(must outcome);
+use PostgreSQL::Test::Utils;
+use Test::More;
+use Time::HiRes qw(time);
+
+my $c = MgCluster->new(
+	nodes => 3, mode => 'transparent', main => 'postgres', fixed_leader => 1,
+	conf => sprintf("mgrepl.suspect_timeout = %dms\nmgrepl.inactive_timeout = 120s\n"
+		  . "mgrepl.stall_timeout = 0\nmgrepl.confirm = never\n", MgCluster::limit_s(1000)),
+	setup => q{
+CREATE TABLE job (id int PRIMARY KEY, n int);
+INSERT INTO job SELECT generate_series(1, 5), 0;
+CREATE TABLE strong ();
+CREATE TABLE weak ();
+CREATE TABLE note (n bigint);
+CREATE TABLE secret (n int);
+CREATE TABLE spare (id int GENERATED ALWAYS AS IDENTITY);
+CREATE VIEW shown AS TABLE spare;
+CREATE SEQUENCE ids CACHE 20;
+CREATE ROLE writers;
+CREATE ROLE leaver IN ROLE writers;
+CREATE ROLE other IN ROLE writers;
+GRANT ALL ON secret TO writers});
+my $admin = $c->session(1);
+my $repeatable = 'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT';
+
+sub session_after
+{
+	my ($sql) = @_;
+	my $session = $c->session(3);
+	must($session, $sql);
+	return $session;
+}
+
+# Ends the session, and returns the SQLSTATE of its first error, or "ok".
+sub ends_with
+{
+	my ($session, $sql) = @_;
+	my $result = defined $sql ? $session->run($sql) : $session->finish;
+	$session->quit;
+	return $result->{ok} ? 'ok' : $result->{sqlstate};
+}
+
+# ---- locks ----
+my @holders = (
+	[ '40001', 'SELECT FROM job WHERE id = 1 FOR UPDATE', 'COMMIT' ],
+	[ '40001', 'SELECT FROM job WHERE id = 2 FOR KEY SHARE', 'COMMIT' ],
+	[ '40001', 'SELECT FROM job WHERE id = 3 FOR SHARE; INSERT INTO note VALUES (1)', 'COMMIT' ],
+	[ '40001', 'SELECT FROM job WHERE id = 3 FOR SHARE', q{PREPARE TRANSACTION 'p'} ],
+	[ '40001', 'LOCK strong', 'COMMIT' ],
+	[ '40001', 'LOCK weak IN ROW SHARE MODE', 'COMMIT' ],
+	[ 'ok', 'LOCK weak IN ACCESS SHARE MODE; TABLE job', 'COMMIT' ],
+	[ 'ok', 'UPDATE job SET n = 1 WHERE id = 4', 'COMMIT' ],
+	[ 'ok', 'SAVEPOINT s; SELECT FROM job WHERE id = 5 FOR UPDATE; ROLLBACK TO s', 'COMMIT' ]);
+my @sessions = map { session_after("BEGIN; $_->[1]") } @holders;
+
+$c->pause(3, 'provider');
+must($admin, 'BEGIN; SELECT FROM job WHERE id = 1 FOR UPDATE; ROLLBACK');
+$c->resume(3);
+$c->wait_sql(3, 'SELECT count(*) FROM job', 5);
+for my $holder (@holders)
+{
+	my ($expected, $locks, $end) = @$holder;
+	is(ends_with(shift @sessions, $end), $expected, "after a stall: $locks; $end");
+}
+is(ends_with($c->session(3), "BEGIN; $holders[0][1]; COMMIT"), 'ok', 'a later holder commits');
+
+# ---- which statements wait for a node that lags ----
+# A node can pre-apply DDL without its appliers, and then needs no wait.
+sub waits_for_node
+{
+	my ($sql) = @_;
+	my $query = 'SELECT wait_event IS NOT NULL AND state = \'active\' AND backend_xid IS NULL '
+	  . 'FROM pg_stat_activity WHERE pid = ' . $admin->pid;
+	my $seen = 0;
+
+	$c->settle;
+	$c->pause_appliers(3);
+	my $start = time;
+	$admin->start($sql);
+	MgCluster::wait_for("$sql to wait or end", sub {
+		$seen = $c->sql(1, $query) eq 't' ? $seen + 1 : 0;
+		return $seen >= 3 || $admin->finished });
+	my $waits = $seen >= 3 || time - $start >= 1
+	  || $c->status(3, 'committed_seqno') == $c->status(1, 'committed_seqno');
+	$c->resume(3);
+	return $admin->finish->{ok} && $waits;
+}
+
+ok(waits_for_node($_), "waits for all nodes: $_")
+  for 'REVOKE ALL ON spare FROM other', 'ALTER ROLE other NOINHERIT',
+  'ALTER TABLE spare OWNER TO other', 'CREATE POLICY p ON spare USING (false)',
+  'ALTER VIEW shown SET (security_invoker)', q{DO 'BEGIN REVOKE writers FROM other; END'},
+  'ALTER SEQUENCE ids RESTART', 'ALTER TABLE spare ALTER id RESTART',
+  'TRUNCATE spare RESTART IDENTITY', q{SELECT setval('ids', 10)},
+  q{BEGIN; REVOKE ALL ON weak FROM other; PREPARE TRANSACTION 'r'; COMMIT PREPARED 'r'};
+
+# ---- privileges and sequences ----
+my $writer = session_after("SET ROLE leaver; $repeatable; INSERT INTO secret VALUES (0)");
+must($admin, 'REVOKE writers FROM leaver');
+is(ends_with($writer, 'COMMIT'), 'ok', 'a statement before the REVOKE commits, as on one server');
+
+my $optimistic = 'SET mgrepl.mode = optimistic; BEGIN';
+for my $stall ([ appliers => sub { $c->pause_appliers(3) } ],
+	[ provider => sub { $c->pause(3, 'provider') } ])
+{
+	my ($name, $begin_stall) = @$stall;
+
+	must($admin, 'GRANT writers TO leaver');
+	$c->settle;
+	my @late = map { session_after("SET ROLE leaver; $_") } $repeatable, $repeatable, 'BEGIN';
+	my $optimist = session_after("SET ROLE leaver; $optimistic");
+	my $drawer = session_after("$optimistic; SELECT nextval('ids') FROM generate_series(1, 400)");
+	my $reader = session_after($repeatable);
+
+	$begin_stall->();
+	is($admin->run(q{REVOKE writers FROM leaver; SELECT})->{err}, '', "$name stalled: REVOKE returns");
+	is($admin->run(q{SELECT setval('ids', 1000000)})->{err}, '', '... and so does setval()');
+	$late[0]->start('TABLE secret');
+	$_->start('INSERT INTO secret VALUES (1); COMMIT') for @late[ 1, 2 ];
+	must($optimist, 'INSERT INTO secret VALUES (1)');
+	$optimist->start('COMMIT');
+	$drawer->start(q{INSERT INTO note VALUES (nextval('ids')); COMMIT});
+	$c->resume(3);
+	is(ends_with($late[0]), '42501', '... REPEATABLE READ cannot read');
+	is(ends_with($late[1]), '42501', '... or write');
+	is(ends_with($late[2]), '42501', '... nor can READ COMMITTED');
+	is(ends_with($optimist), '40001', '... an optimistic writer fails at COMMIT');
+	is(ends_with($drawer), '40001', '... as does one with a value from the old block');
+	is(ends_with($reader, 'TABLE job; COMMIT'), 'ok', '... another reader goes on');
+	$c->wait_synced(3);
+}
+
+# ---- a machine that is paused with its clocks ----
+my $dir = Cwd::abs_path(PostgreSQL::Test::Utils::tempdir());
+my @lags_ns = (0, 0);
+
+sub write_lags
+{
+	open my $file, '+<:raw', "$dir/lags" or croak "$dir/lags: $!";
+	syswrite $file, pack 'q2', @lags_ns or croak "$dir/lags: $!";
+	return close $file;
+}
+
+system_or_bail(qw(gcc -D_GNU_SOURCE -shared -fPIC -o), "$dir/clock_lag.so",
+	"$FindBin::RealBin/../../lib/clock_lag.c");
+append_to_file("$dir/lags", pack 'q2', @lags_ns);
+$c->node(3)->stop;
+{
+	local @ENV{qw(LD_PRELOAD MG_CLOCK_LAG)} = ("$dir/clock_lag.so", "$dir/lags");
+	$c->start_node(3);
+}
+$c->wait_synced(3);
+
+# Changes a row while node 3 is paused with these clocks, and then copies it there.  The session
+# reads while its provider is still paused.  Returns how far the copy is behind, or an SQLSTATE.
+sub copy_after_pause
+{
+	my (@stopped) = @_;
+	my $copier = session_after('BEGIN');
+	my $watcher = session_after('SET mgrepl.mode = optimistic');
+	my $waits = q{SELECT value FROM mgrepl.status WHERE name = 'sync_waits'};
+	my $query = 'SELECT wait_event_type FROM pg_stat_activity WHERE pid = ' . $copier->pid;
+
+	MgCluster::wait_for('a lease', sub { must($copier, $waits) == must($copier, $waits) });
+	$c->pause(3, 'provider');
+	my $start = time;
+	my $n = must($admin, 'UPDATE job SET n = n + 1 WHERE id = 1 RETURNING n');
+	must($admin, 'SELECT pg_sleep(0.3)');    # the pause must exceed the tolerance for drift
+	$lags_ns[$_] += int((time - $start) * 1e9) for @stopped;
+	write_lags();
+	$copier->start("INSERT INTO note SELECT $n - n FROM job WHERE id = 1 RETURNING n; COMMIT");
+	MgCluster::wait_for('the copier', sub { must($watcher, $query) eq 'Extension' });
+	$c->resume(3);
+	my $outcome = outcome($copier->finish);
+	$_->quit for $copier, $watcher;
+	return $outcome;
+}
+
+is(copy_after_pause(), 0, 'a pause with running clocks fails no transaction');
+is(copy_after_pause(0), 0, 'a lease ends by the wall clock');
+
+# A busy machine can let the lease run out before the read.
+like(copy_after_pause(0, 1), qr/^(?:40001|0)$/, 'a read under an expired lease is not stored');
+is($c->sql(1, 'SELECT count(*) FROM note WHERE n <> 0'), 0, 'no failed transaction has left a row');
+$c->log_like(3, qr/clock has fallen behind/, 'the node logs that its clock has stopped');
+is($c->status($_, 'frames_damaged'), 0, "node $_ could read all frames") for $c->all;
+
+$admin->quit;
+$c->same_content('in the end');
+
+done_testing();
