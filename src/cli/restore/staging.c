@@ -140,8 +140,8 @@ write_identity(cli_restore *p)
 			good = good && conf_set(&node->settings, s->name, NULL);
 	return good && conf_set(&node->settings, "mgrepl.node_name", node->name) &&
 		cli_setup_default(node, "mgrepl.cluster_name", STAGING_NAME) &&
-		conf_write(node->server.pgdata, &node->settings) && cli_identity_request(&node->server) &&
-		cli_isolation_keep_for_staging(&node->server);
+		conf_write(node->server.pgdata, &node->settings) &&
+		cli_identity_request(&node->server) && cli_isolation_keep_for_staging(&node->server);
 }
 
 /* The original's nodes lose their keys here, and the copy loses their transfer password. */

@@ -543,8 +543,8 @@ mg_node_closes_copies(const mg_node *node)
 }
 
 /*
- * This node is in the primary component of its branch and the peer is not, so the peer is on another
- * branch.  A refusal does not name that.  The parent stands for it, or else the initial branch.
+ * A primary peer outside the view of a synced node is on another branch.  A refusal does not name
+ * that branch, so the parent stands for it, or else the initial one.
  */
 void
 mg_copy_on_refusal(mg_node *node, int peer)
