@@ -172,7 +172,8 @@ form_cluster(const cli_restore *p)
 	if (good)
 		cli_say("The server is running on port %s, as a separate cluster that accepts writes. It "
 				"stays isolated: it does not archive, runs no pg_cron job or other extension's "
-				"worker, and uses no foreign server. Its subscriptions are disabled.", PQport(conn));
+				"worker, and uses no foreign server. Its subscriptions are disabled.",
+				PQport(conn));
 	if (good)
 		cli_sharding_explain_restore(p, conn);
 	PQfinish(conn);
