@@ -111,6 +111,8 @@ apply_holds(world *w, sim_host *h)
 		return true;
 	if (!cannot_apply(w, h, d))
 		return false;
+	if (w->now < w->history[d->seqno].fails_at_us)
+		return true;
 	TRACE(w, h->index, "cannot apply seqno %llu, holds still", (unsigned long long) d->seqno);
 	w->sum.apply_failures++;
 	s->stuck = d->seqno;
@@ -293,6 +295,14 @@ some_hosts(world *w, uint32_t data, int n)
 	return mask;
 }
 
+static void
+origin_falls(world *w, int origin, int b)
+{
+	(void) b;
+	if (w->faults)
+		host_crash(w, &w->hosts[origin], CRASH_KILL, between(w, w->suspect_us, 3 * w->inactive_us));
+}
+
 /* Perhaps some hosts will not be able to apply it. */
 void
 apply_spoil(world *w, sim_history *x)
@@ -335,6 +345,15 @@ apply_spoil(world *w, sim_history *x)
 		x->damaged = x->spoiled & ~some_hosts(w, data, 1);	/* one at least can be a donor */
 	if (x->damaged != 0 && percent(w, 70))
 		x->spoiled = x->damaged;
+
+	/* Only the origin can apply it, and has failed or is absent when the others get to it. */
+	if (w->has_voters && origin != 0 && n > 2 && percent(w, 15))
+	{
+		x->spoiled = data & ~origin;
+		x->damaged = 0;
+		x->fails_at_us = w->now + between(w, 0, 2 * w->inactive_us);
+		world_call(w, spread(w, MS, 300 * MS), origin_falls, __builtin_ctz(origin), 0);
+	}
 	w->n_spoiled++;
 	TRACE(w, -1, "hosts %x cannot apply seqno %llu", x->spoiled, (unsigned long long) (x - w->history));
 }

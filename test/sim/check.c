@@ -466,6 +466,7 @@ history_add(world *w, sim_host *h, mg_seqno seqno, const sim_record *record, sim
 	x->delivered_in = mg_node_epoch(h->node);
 	x->e = *e;
 	x->spoiled = x->spoiled_later = x->damaged = x->reported = 0;
+	x->fails_at_us = 0;
 	x->decided = x->aside = x->broken = x->built_on = false;
 	e->view = NULL;
 	x->floor = x->e.h.floor > before->floor ? x->e.h.floor : before->floor;

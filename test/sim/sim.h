@@ -472,6 +472,7 @@ typedef struct sim_history
 	uint32_t	reported;		/* hosts that have told their core that they cannot apply it */
 	uint32_t	spoiled_later;	/* ... once they have restarted */
 	int64_t		spoiled_us;
+	int64_t		fails_at_us;	/* before this time, a host that cannot apply it is still trying */
 	mg_seqno	decided;		/* its outcome in the order, 0: none */
 	bool		aside;
 	bool		is_void;		/* an outcome that a forced bootstrap has voided */

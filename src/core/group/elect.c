@@ -589,7 +589,9 @@ hears_others_first(const mg_node *node)
 {
 	int64_t		since = node->now_us - node->resumed_us;
 
-	if (awaits_witness(node) || (node->resumed && node->now_us < node->branches.held_until))
+	if (awaits_witness(node))
+		return true;
+	if (node->resumed && node->now_us < node->branches.held_until)
 		return true;
 	if (!node->resumed || since >= 3 * node->config.suspect_us)
 		return false;

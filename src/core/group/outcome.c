@@ -209,6 +209,7 @@ note_missed(mg_node *node, const mg_view *view)
 	bool		has_asked = view->left_how == MG_LEFT_GRACEFULLY;
 	mg_missed  *oldest = &node->missed[0];
 
+	MG_ASSERT(view->left != 0 && (named_in != view || m >= (int) view->n));
 	if ((has_asked && named_in != view) || (m >= 0 && named_in->members[m].role != MG_ROLE_DATA))
 		return;
 	for (int k = 1; k < MG_MEMBERS_MAX; k++)
@@ -415,6 +416,10 @@ left_after(const mg_node *node, const mg_member *member, mg_seqno seqno)
 static int
 awaited_voter(const mg_node *node, mg_seqno seqno)
 {
+	MG_ASSERT(seqno != 0 && seqno <= node->delivered);
+	MG_ASSERT(mg_outcome_of(node, seqno) == NULL);
+
+	/* Absent members come first, because only those can be named to the operator. */
 	for (int m = (int) mg_view_size(&node->view) - 1; m >= 0; m--)
 	{
 		const mg_member *member = &node->view.members[m];
