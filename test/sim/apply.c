@@ -112,7 +112,10 @@ apply_holds(world *w, sim_host *h)
 	if (!cannot_apply(w, h, d))
 		return false;
 	if (w->now < w->history[d->seqno].fails_at_us)
+	{
+		s->commit_us = w->now + 20 * MS;
 		return true;
+	}
 	TRACE(w, h->index, "cannot apply seqno %llu, holds still", (unsigned long long) d->seqno);
 	w->sum.apply_failures++;
 	s->stuck = d->seqno;

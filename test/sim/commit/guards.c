@@ -126,7 +126,8 @@ check_double_locks(world *w)
 			const guard_host *x = &g->hosts[h->index];
 
 			is_lost = is_lost || x->losses != d->losses[side] || x->n_cores != h->n_cores;
-			may_commit = may_commit && host_works(h) && mg_node_delivered(h->node) >= d->seqno;
+			may_commit = may_commit && host_works(h) && !h->store.differs &&
+				mg_node_delivered(h->node) >= d->seqno;
 		}
 		if (!is_lost && may_commit)
 			sim_fail(w, "%s and %s hold one lock, and both could commit",
