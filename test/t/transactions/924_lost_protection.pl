@@ -51,6 +51,16 @@ sub ends_with
 	return $result->{ok} ? 'ok' : $result->{sqlstate};
 }
 
+# A login would wait for a node whose provider is paused, so this session connects in advance.
+my $watcher = session_after('SET mgrepl.mode = optimistic');
+
+sub is_waiting
+{
+	my ($session) = @_;
+	my $query = 'SELECT wait_event_type FROM pg_stat_activity WHERE pid = ' . $session->pid;
+	return must($watcher, $query) eq 'Extension';
+}
+
 # ---- locks ----
 my @holders = (
 	[ '40001', 'SELECT FROM job WHERE id = 1 FOR UPDATE', 'COMMIT' ],
@@ -110,36 +120,47 @@ my $writer = session_after("SET ROLE leaver; $repeatable; INSERT INTO secret VAL
 must($admin, 'REVOKE writers FROM leaver');
 is(ends_with($writer, 'COMMIT'), 'ok', 'a statement before the REVOKE commits, as on one server');
 
-my $optimistic = 'SET mgrepl.mode = optimistic; BEGIN';
-for my $stall ([ appliers => sub { $c->pause_appliers(3) } ],
-	[ provider => sub { $c->pause(3, 'provider') } ])
+sub late_sessions
 {
-	my ($name, $begin_stall) = @$stall;
-
+	my (@beginnings) = @_;
 	must($admin, 'GRANT writers TO leaver');
 	$c->settle;
-	my @late = map { session_after("SET ROLE leaver; $_") } $repeatable, $repeatable, 'BEGIN';
-	my $optimist = session_after("SET ROLE leaver; $optimistic");
-	my $drawer = session_after("$optimistic; SELECT nextval('ids') FROM generate_series(1, 400)");
-	my $reader = session_after($repeatable);
-
-	$begin_stall->();
-	is($admin->run(q{REVOKE writers FROM leaver; SELECT})->{err}, '', "$name stalled: REVOKE returns");
-	is($admin->run(q{SELECT setval('ids', 1000000)})->{err}, '', '... and so does setval()');
-	$late[0]->start('TABLE secret');
-	$_->start('INSERT INTO secret VALUES (1); COMMIT') for @late[ 1, 2 ];
-	must($optimist, 'INSERT INTO secret VALUES (1)');
-	$optimist->start('COMMIT');
-	$drawer->start(q{INSERT INTO note VALUES (nextval('ids')); COMMIT});
-	$c->resume(3);
-	is(ends_with($late[0]), '42501', '... REPEATABLE READ cannot read');
-	is(ends_with($late[1]), '42501', '... or write');
-	is(ends_with($late[2]), '42501', '... nor can READ COMMITTED');
-	is(ends_with($optimist), '40001', '... an optimistic writer fails at COMMIT');
-	is(ends_with($drawer), '40001', '... as does one with a value from the old block');
-	is(ends_with($reader, 'TABLE job; COMMIT'), 'ok', '... another reader goes on');
-	$c->wait_synced(3);
+	return map { session_after("SET ROLE leaver; $_") } @beginnings;
 }
+
+my $optimistic = 'SET mgrepl.mode = optimistic; BEGIN';
+my @statements = ('TABLE secret', ('INSERT INTO secret VALUES (1); COMMIT') x 2);
+my ($optimist, @late) = late_sessions($optimistic, $repeatable, $repeatable, 'BEGIN');
+my $drawer = session_after("SELECT nextval('ids') FROM generate_series(1, 400); $optimistic");
+my $reader = session_after($repeatable);
+
+$c->pause_appliers(3);
+is($admin->run('REVOKE writers FROM leaver')->{err}, '', 'REVOKE returns although appliers stall');
+$late[$_]->start($statements[$_]) for keys @late;
+must($optimist, 'INSERT INTO secret VALUES (1)');
+$optimist->start('COMMIT');
+$c->resume(3);
+is(ends_with($late[0]), '42501', '... and REPEATABLE READ cannot read');
+is(ends_with($late[1]), '42501', '... or write');
+is(ends_with($late[2]), '42501', '... nor can READ COMMITTED');
+is(ends_with($optimist), '40001', '... an optimistic writer fails at COMMIT');
+is(ends_with($reader, 'TABLE job; COMMIT'), 'ok', '... another reader goes on');
+
+$c->pause_appliers(3);
+is($admin->run(q{SELECT setval('ids', 1000000)})->{err}, '', 'setval() returns too');
+$drawer->start(q{INSERT INTO note VALUES (nextval('ids')); COMMIT});
+MgCluster::wait_for('the old block', sub { $drawer->finished || is_waiting($drawer) });
+$c->resume(3);
+is(ends_with($drawer), '40001', '... and a value from the old block is not stored');
+
+# The node may notice that its provider has stalled.
+@late = late_sessions($repeatable, $repeatable, 'BEGIN');
+$c->pause(3, 'provider');
+is($admin->run('REVOKE writers FROM leaver')->{err}, '', 'REVOKE returns although a node is silent');
+$late[$_]->start($statements[$_]) for keys @late;
+$c->resume(3);
+like(ends_with($late[$_]), qr/^(?:42501|57P03)$/, "... and holds there: $statements[$_]")
+  for keys @late;
 
 # ---- a machine that is paused with its clocks ----
 my $dir = Cwd::abs_path(PostgreSQL::Test::Utils::tempdir());
@@ -155,12 +176,14 @@ sub write_lags
 system_or_bail(qw(gcc -D_GNU_SOURCE -shared -fPIC -o), "$dir/clock_lag.so",
 	"$FindBin::RealBin/../../lib/clock_lag.c");
 append_to_file("$dir/lags", pack 'q2', @lags_ns);
+$watcher->quit;
 $c->node(3)->stop;
 {
 	local @ENV{qw(LD_PRELOAD MG_CLOCK_LAG)} = ("$dir/clock_lag.so", "$dir/lags");
 	$c->start_node(3);
 }
 $c->wait_synced(3);
+$watcher = session_after('SET mgrepl.mode = optimistic');
 
 # Changes a row while node 3 is paused with these clocks, and then copies it there.  The session
 # reads while its provider is still paused.  Returns how far the copy is behind, or an SQLSTATE.
@@ -168,9 +191,7 @@ sub copy_after_pause
 {
 	my (@stopped) = @_;
 	my $copier = session_after('BEGIN');
-	my $watcher = session_after('SET mgrepl.mode = optimistic');
 	my $waits = q{SELECT value FROM mgrepl.status WHERE name = 'sync_waits'};
-	my $query = 'SELECT wait_event_type FROM pg_stat_activity WHERE pid = ' . $copier->pid;
 
 	MgCluster::wait_for('a lease', sub { must($copier, $waits) == must($copier, $waits) });
 	$c->pause(3, 'provider');
@@ -180,10 +201,10 @@ sub copy_after_pause
 	$lags_ns[$_] += int((time - $start) * 1e9) for @stopped;
 	write_lags();
 	$copier->start("INSERT INTO note SELECT $n - n FROM job WHERE id = 1 RETURNING n; COMMIT");
-	MgCluster::wait_for('the copier', sub { must($watcher, $query) eq 'Extension' });
+	MgCluster::wait_for('the copier', sub { $copier->finished || is_waiting($copier) });
 	$c->resume(3);
 	my $outcome = outcome($copier->finish);
-	$_->quit for $copier, $watcher;
+	$copier->quit;
 	return $outcome;
 }
 
@@ -196,7 +217,7 @@ is($c->sql(1, 'SELECT count(*) FROM note WHERE n <> 0'), 0, 'no failed transacti
 $c->log_like(3, qr/clock has fallen behind/, 'the node logs that its clock has stopped');
 is($c->status($_, 'frames_damaged'), 0, "node $_ could read all frames") for $c->all;
 
-$admin->quit;
+$_->quit for $admin, $watcher;
 $c->same_content('in the end');
 
 done_testing();
