@@ -18,7 +18,7 @@ COMMENT ON VIEW mgrepl.locks IS
 'cluster-wide locks that sessions in transparent mode hold or await, on all nodes';
 COMMENT ON COLUMN mgrepl.locks.node IS 'node of the session; null if it is no longer a member';
 COMMENT ON COLUMN mgrepl.locks.pid IS 'process ID on that node';
-COMMENT ON COLUMN mgrepl.locks.locktype IS 'relation, tuple or advisory';
+COMMENT ON COLUMN mgrepl.locks.locktype IS 'relation, tuple, batch, advisory or object';
 COMMENT ON COLUMN mgrepl.locks.relation IS 'table; null for an advisory lock, and in another database';
 COMMENT ON COLUMN mgrepl.locks.key IS 'advisory key or its first part, or the hash of a row''s key';
 COMMENT ON COLUMN mgrepl.locks.key2 IS 'second part of an advisory key of two integers';
