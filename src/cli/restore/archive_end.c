@@ -271,10 +271,9 @@ is_later(const latest *other, const latest *own)
 
 bool
 cli_archive_find_later(cli_wal_source *source, const cli_archive_list *list, cli_wal_name end,
-					   cli_wal_name *later)
+					   uint32_t file_bytes, cli_wal_name *later)
 {
 	latest		own = {0};
-	uint32_t	file_bytes = 0;
 
 	*later = (cli_wal_name) {""};
 	for (int i = 0; i < list->n_timelines && later->text[0] == '\0'; i++)
@@ -289,13 +288,8 @@ cli_archive_find_later(cli_wal_source *source, const cli_archive_list *list, cli
 			*later = last;
 			break;
 		}
-		if (file_bytes == 0)
-		{
-			file_bytes = cli_wal_read(source, end)->first.file_bytes;
-			if (!find_latest(source, end, file_bytes, &own))
-				return false;
-		}
-		if (!find_latest(source, last, file_bytes, &other))
+		if ((own.identifier == 0 && !find_latest(source, end, file_bytes, &own)) ||
+			!find_latest(source, last, file_bytes, &other))
 			return false;
 		if (other.identifier == source->identifier ? strcmp(last.text, end.text) > 0 :
 			is_later(&other, &own))

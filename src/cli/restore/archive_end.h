@@ -39,7 +39,7 @@ extern cli_wal_name cli_archive_last_of(const cli_archive_list *list, cli_wal_na
  * Sets `later` to its last file, or to an empty name.  False: the error has been reported.
  */
 extern bool cli_archive_find_later(cli_wal_source *source, const cli_archive_list *list,
-								   cli_wal_name end, cli_wal_name *later);
+								   cli_wal_name end, uint32_t file_bytes, cli_wal_name *later);
 
 /*
  * Sets `*time_us` to the time of the last commit up to the end of file `name`, or to 0 if the

@@ -177,7 +177,7 @@ find_range(cli_chain *chain)
 	chain->last = chain->first;
 	while (cli_wal_exists(&chain->wal, cli_wal_neighbor(chain->last, 1, chain->file_bytes)))
 		chain->last = cli_wal_neighbor(chain->last, 1, chain->file_bytes);
-	if (!cli_archive_find_later(&chain->wal, &list, chain->last, &later))
+	if (!cli_archive_find_later(&chain->wal, &list, chain->last, chain->file_bytes, &later))
 		return false;
 	chain->next = chain->last;
 	chain->has_gap = later.text[0] != '\0' || list.unknown[0] != '\0' ||

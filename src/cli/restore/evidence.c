@@ -218,14 +218,15 @@ find_later_wal(cli_restore *p, cli_wal_name *later)
 	cli_wal_name last = has_source ? p->source_end : cli_archive_last_of(&seen.list, seen.stop);
 	int			order = strcmp(last.text, seen.stop.text);
 
-	if (order > 0 || (order == 0 && (has_source || seen.cause != CLI_WAL_OPEN_END)))
+	if (order > 0 || (order == 0 && (has_source || seen.cause != CLI_WAL_OPEN_END ||
+									 strstr(seen.list.unread, seen.stop.text) != NULL)))
 	{
 		*later = last;
 		return true;
 	}
 	return cli_archive_find_later(&p->wal, &seen.list, seen.cause == CLI_WAL_OPEN_END ?
 								  seen.next : cli_wal_neighbor(seen.stop, -1, seen.file_bytes),
-								  later);
+								  seen.file_bytes, later);
 }
 
 static bool

@@ -335,7 +335,10 @@ examine(const cli_wal_source *source, cli_wal_name name, const char *path, const
 
 /* ---- the two kinds of archives ---- */
 
-/* A partial file does not hide a damaged complete one, which had more commits. */
+/*
+ * A partial file does not hide a damaged one, which may have had more commits.  There are several
+ * partial files if the compression of pg_receivewal was changed, and then the longest counts.
+ */
 static cli_wal_file
 read_from_directory(const cli_wal_source *source, cli_wal_name name)
 {
@@ -343,13 +346,24 @@ read_from_directory(const cli_wal_source *source, cli_wal_name name)
 	char		path[CLI_PATH_MAX];
 
 	snprintf(file.problem, sizeof(file.problem), "WAL file %s is missing", name.text);
-	for (size_t i = 0; i < lengthof(suffixes) && file.state != CLI_WAL_READ; i++)
+	for (size_t i = 0; i < lengthof(suffixes); i++)
 	{
-		if ((file.state != CLI_WAL_ABSENT && strstr(suffixes[i], PARTIAL) != NULL) ||
-			!find_file(source->archive, name.text, suffixes[i], path))
+		bool		is_intact = file.state == CLI_WAL_READ || file.state == CLI_WAL_OPEN_END;
+		cli_wal_file found;
+
+		if (is_intact ? !file.is_partial :
+			file.state != CLI_WAL_ABSENT && strstr(suffixes[i], PARTIAL) != NULL)
+			break;
+		if (!find_file(source->archive, name.text, suffixes[i], path))
 			continue;
-		free(file.bytes);
-		file = examine(source, name, path, suffixes[i]);
+		found = examine(source, name, path, suffixes[i]);
+		if (is_intact && found.state != CLI_WAL_DAMAGED && found.used <= file.used)
+			free(found.bytes);
+		else
+		{
+			free(file.bytes);
+			file = found;
+		}
 	}
 	return file;
 }

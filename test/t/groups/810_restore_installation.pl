@@ -150,7 +150,7 @@ ends([ @plan, '--in-place' ], 2, qr/restores nothing itself/, 'the plan takes no
 with_damage(archive_of('b') . "/$early_file",
 	sub { ends(\@plan, 5, qr/have is $common,/, 'the search reads only the end of an archive') });
 with_damage(archive_of('b') . "/$late_file",
-	sub { ends(\@plan, 5, qr/WAL file $late_file .* is damaged/, '... where it notices damage') });
+	sub { ends(\@plan, 5, qr/WAL file $late_file is damaged/, '... where it notices damage') });
 rename archive_of('b') . "/$early_file", "$dir/away" or BAIL_OUT("$early_file: $!");
 ends(\@plan, 5, qr/no global checkpoint in common/, 'checkpoints after a gap are not proposed');
 rename "$dir/away", archive_of('b') . "/$early_file" or BAIL_OUT("$early_file: $!");
