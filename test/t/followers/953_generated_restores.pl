@@ -4,7 +4,7 @@
 # that target.  Any other case may also fail, and must then change nothing.
 #
 #   CASES=100         the number of cases
-#   ARCHIVERS=barman  only these archivers of MgArchives
+#   FIXED=a=b,c=d     values that all cases have, such as archiver=barman,place=copy
 #   WRITTEN_BY=1.7    that release runs the node, and takes the backup
 #   RESTORED_BY=1.7   it also restores, which shows the faults that this test finds
 
@@ -35,8 +35,7 @@ my $restorer = $ENV{RESTORED_BY} ? MgRelease->new('1.7') : undef;
 my $writer = $restorer // ($ENV{WRITTEN_BY} ? MgRelease->new('1.7') : undef);
 my $top = Cwd::abs_path(PostgreSQL::Test::Utils::tempdir());
 my $rows = q{SELECT string_agg(id::text, ' ' ORDER BY id) FROM t};
-my @wanted = $ENV{ARCHIVERS} ? split ' ', $ENV{ARCHIVERS} : MgArchives::all();
-my @archivers = grep { MgArchives::is_available($_) } @wanted;
+my @archivers = grep { MgArchives::is_available($_) } MgArchives::all();
 
 sub pick { my (@choices) = @_; return $choices[ rand @choices ]; }
 
@@ -253,7 +252,8 @@ sub draw_case
 		other => pick(qw(none none before after)),
 		volumes => pick(qw(kept empty absent)),
 		mapped => rand() < 0.3,
-		random => [ map { rand } 1 .. 2 ]);
+		random => [ map { rand } 1 .. 2 ],
+		split /[,=]/, $ENV{FIXED} // '');
 
 	$case{other} = 'none' if MgArchives::is_tool($case{archiver}) || $case{place} eq 'live node';
 	$case{damage} = 'missing' if MgArchives::is_tool($case{archiver}) && $case{damage} eq 'foreign';
@@ -418,7 +418,7 @@ sub run_case
 SKIP:
 {
 	my %has = map { $_ => 1 } @archivers;
-	my @missing = grep { !$has{$_} } @wanted;
+	my @missing = grep { !$has{$_} } MgArchives::all();
 
 	skip("these archivers are not available: @missing", 1) if @missing;
 	pass('all archivers are available');
