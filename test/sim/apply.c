@@ -419,6 +419,8 @@ left_since(const world *w, mg_member_id id, mg_seqno seqno)
 static void
 oracle_skip(world *w, mg_seqno at, const mg_view *view, mg_seqno seqno)
 {
+	const sim_entry *entry = &w->history[seqno].e;
+
 	for (uint32_t m = 0; m < mg_view_size(view); m++)
 	{
 		const mg_member *member = &view->members[m];
@@ -426,9 +428,14 @@ oracle_skip(world *w, mg_seqno at, const mg_view *view, mg_seqno seqno)
 		const sim_host *h = i >= 0 ? &w->hosts[i] : NULL;
 
 		if (h == NULL || h->identity != member->id || h->destroyed || member->weight == 0 ||
-			member->role != MG_ROLE_DATA || h->store.durable < seqno || h->store.differs ||
+			member->role != MG_ROLE_DATA || h->store.differs ||
 			h->store.orphan || is_damaged(w, h) || apply_is_aside(&h->store, seqno) ||
 			(w->history[seqno].reported >> i & 1) != 0 || is_sent_away(w, at, member->id))
+			continue;
+
+		/* An absent origin that has acknowledged it may apply it again from its log. */
+		if (h->store.durable < seqno && !(m >= view->n && member->id == entry->h.origin &&
+										  w->trx[entry->trx_id].state == TRX_ACKED))
 			continue;
 		if (m < view->n ? restarted_since(w, seqno) : left_since(w, member->id, seqno))
 			sim_fail(w, "seqno %llu is set aside, although %s, which is %s, has applied it",
