@@ -50,7 +50,7 @@ typedef struct mg_gtid
  * node halts at a number that it does not know.  docs/internals/releases.md has them all.
  */
 #define MG_PROTOCOL_VERSION		3
-#define MG_WRITESET_VERSION		3		/* the lowest that suffices is written */
+#define MG_WRITESET_VERSION		4		/* the lowest that suffices is written */
 #define MG_LOG_VERSION			1
 
 /* A record's place.  Valid until the log recycles or cuts the segment. */

@@ -35,7 +35,7 @@ _Static_assert(AT_CRC == AT_TOTAL_LEN + 4 && AT_LAST_SEEN == AT_CRC + 4 && AT_TR
 _Static_assert(AT_TIME_US == AT_TRX_ID + 8 && AT_N_KEYS == AT_TIME_US + 8 && AT_N_EVENTS == AT_N_KEYS + 4, "layout");
 _Static_assert(AT_EVENTS_LEN == AT_N_EVENTS + 4 && AT_EVENTS_LEN_HIGH == AT_EVENTS_LEN + 4 && AT_TOTAL_LEN_HIGH == AT_EVENTS_LEN_HIGH + 4, "layout");
 _Static_assert(AT_DATABASE == AT_TOTAL_LEN_HIGH + 4 && AT_DATABASE + 4 == MG_WRITESET_HEADER_BYTES && MG_EVENT_HEADER_BYTES == 1 + 4, "layout");
-_Static_assert(MG_WS_FLAGS_ALL == (MG_WS_RESERVE | MG_WS_RELEASE | MG_WS_STATEMENT | MG_WS_STRICT | MG_WS_PREPARE | MG_WS_DATABASES | MG_WS_UPGRADED), "every flag is known");
+_Static_assert(MG_WS_FLAGS_ALL == (MG_WS_RESERVE | MG_WS_RELEASE | MG_WS_STATEMENT | MG_WS_STRICT | MG_WS_PREPARE | MG_WS_DATABASES | MG_WS_FLAGS_OF_FORMAT), "every flag is known");
 _Static_assert(MG_EVENT_RELATION == 1 && MG_EVENT_MESSAGE == 8 && MG_EVENT_LOCK_TABLE == 10, "numbers of events are part of the format");
 
 #define KEYS_INSERTION_SORT_MAX	32
@@ -139,6 +139,8 @@ mg_keys_normalize(mg_key *keys, uint32_t *n)
 static uint16_t
 version_for(const mg_writeset_header *header)
 {
+	if ((header->flags & MG_WS_COMPRESSED) != 0)
+		return 4;
 	if ((header->flags & MG_WS_UPGRADED) != 0)
 		return 3;
 	return header->database != 0 || (header->flags & MG_WS_DATABASES) != 0 ? 2 : 1;

@@ -21,8 +21,8 @@
  * Unix epoch, by the origin's clock; for people, nothing is decided by it.
  * database: the cluster's number for the database of the events; 0 is mgrepl.database.
  *
- * The version is 3 with MG_WS_UPGRADED.  Otherwise it is 2 if the database is not 0 or
- * MG_WS_DATABASES is set, and else 1.
+ * The version is 4 with MG_WS_COMPRESSED, and else 3 with MG_WS_UPGRADED.  Otherwise it is 2 if
+ * the database is not 0 or MG_WS_DATABASES is set, and else 1.
  */
 #ifndef MG_CORE_WRITESET_H
 #define MG_CORE_WRITESET_H
@@ -42,7 +42,11 @@
 #define MG_WS_PREPARE	0x0010	/* is prepared at its place, and ended by a later one */
 #define MG_WS_DATABASES	0x0020	/* creates, drops or renames a replicated database */
 #define MG_WS_UPGRADED	0x0040	/* may lack keys or table locks that release 1.6 relies on */
-#define MG_WS_FLAGS_ALL	0x007f
+#define MG_WS_COMPRESSED 0x0080	/* may have values in their compressed form */
+#define MG_WS_FLAGS_ALL	0x00ff
+
+/* These flags describe the encoding, and say nothing about what the writeset does. */
+#define MG_WS_FLAGS_OF_FORMAT	(MG_WS_UPGRADED | MG_WS_COMPRESSED)
 
 /*
  * A certification key: 62 bits of hash, 2 bits of strength in the low bits.

@@ -311,10 +311,10 @@ each_rule_of_the_format_is_checked(void **state)
 	}			wrong[] = {
 		{0, 'X', MG_E_FORMAT},	/* magic */
 		{4, MG_WRITESET_VERSION + 1, MG_E_VERSION},
-		{6, MG_WS_FLAGS_ALL + 1, MG_E_FORMAT},	/* an unknown flag */
 		{6, MG_WS_UPGRADED, MG_E_FORMAT},	/* needs version 3 */
+		{6, MG_WS_COMPRESSED, MG_E_FORMAT},	/* needs version 4 */
 		{6, MG_WS_RESERVE, MG_E_FORMAT},	/* has events */
-		{7, 0x01, MG_E_FORMAT},
+		{7, 0x01, MG_E_FORMAT},	/* an unknown flag */
 		{8, 0, MG_E_FORMAT},	/* shorter than the bytes */
 		{9, 1, MG_E_TRUNCATED}, /* longer than the bytes */
 		{56, 4, MG_E_TOO_BIG},

@@ -47,15 +47,13 @@ mg_forward_follow(mg_node *node)
 	node->partners.peers = takes_part ? close_peers(node) : 0;
 }
 
-/*
- * Other nodes wait for DDL, reservations and prepared transactions, which all have flags.
- * MG_WS_UPGRADED says nothing about the content.
- */
+/* Other nodes wait for DDL, reservations and prepared transactions, which all have flags. */
 static bool
 is_small_and_plain(const mg_pending *p)
 {
 	return p->len >= MG_WRITESET_HEADER_BYTES && p->len <= MG_FORWARD_BYTES_MAX &&
-		(mg_load_u16(p->bytes + 6) & ~MG_WS_UPGRADED) == 0 && (p->flags & MG_ENTRY_MEMORY) == 0;
+		(mg_load_u16(p->bytes + 6) & ~MG_WS_FLAGS_OF_FORMAT) == 0 &&
+		(p->flags & MG_ENTRY_MEMORY) == 0;
 }
 
 bool

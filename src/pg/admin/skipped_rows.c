@@ -10,6 +10,7 @@
  */
 #include "postgres.h"
 
+#include "access/detoast.h"
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "catalog/catalog.h"
@@ -174,6 +175,17 @@ looks_like_text(const Field *field)
 static void
 append_raw_field(StringInfo out, const Field *field)
 {
+	Field		expanded = {.status = MG_FIELD_VALUE};
+
+	if (field->status == MG_FIELD_COMPRESSED)
+	{
+		struct varlena *value =
+			detoast_attr(mgrepl_field_get_compressed(NULL, field->bytes, field->len));
+
+		expanded.bytes = (const uint8 *) VARDATA(value);
+		expanded.len = VARSIZE(value) - VARHDRSZ;
+		field = &expanded;
+	}
 	if (field->status != MG_FIELD_VALUE)
 		appendStringInfoString(out, field->status == MG_FIELD_NULL ? "NULL" : "unchanged");
 	else if (looks_like_text(field))
@@ -300,13 +312,18 @@ find_target(const MgSkippedTable *table)
 static char *
 literal(Column *column, const Field *field)
 {
+	Datum		value;
+
 	if (field->status == MG_FIELD_UNSENT)
 		mgrepl_value_damaged("a value that is needed was not sent");
 	if (field->status == MG_FIELD_NULL)
 		return "NULL";
-	return quote_literal_cstr(OutputFunctionCall(&column->output,
-												 mgrepl_value_get(column->codec, field->bytes,
-																  field->len)));
+	if (field->status == MG_FIELD_COMPRESSED)
+		value = PointerGetDatum(mgrepl_field_get_compressed(column->codec, field->bytes,
+															field->len));
+	else
+		value = mgrepl_value_get(column->codec, field->bytes, field->len);
+	return quote_literal_cstr(OutputFunctionCall(&column->output, value));
 }
 
 /* The statements run with only pg_catalog in the search path. */

@@ -165,9 +165,12 @@ decode_row(MgTable *table, mg_reader *reader, MgRow *row, bool identity_only)
 
 		row->isnull[att] = true;
 		row->unsent[att] = status == MG_FIELD_UNSENT;
-		if (status != MG_FIELD_VALUE || (identity_only && !column->is_identity))
+		if (status == MG_FIELD_NULL || status == MG_FIELD_UNSENT || (identity_only && !column->is_identity))
 			continue;
-		row->values[att] = mgrepl_value_get(column->codec, row->bytes[att], row->lens[att]);
+		if (status == MG_FIELD_COMPRESSED)
+			row->values[att] = PointerGetDatum(mgrepl_field_get_compressed(column->codec, row->bytes[att], row->lens[att]));
+		else
+			row->values[att] = mgrepl_value_get(column->codec, row->bytes[att], row->lens[att]);
 		row->isnull[att] = false;
 	}
 	if (reader->bad)
@@ -235,7 +238,7 @@ decode_listed(MgTableRef *ref, MgOpenTable *t, mg_reader *reader)
 			uint32		len;
 			int			status = mgrepl_field_next(reader, &bytes, &len);
 
-			if (reader->bad || status == MG_FIELD_UNSENT)
+			if (reader->bad || status == MG_FIELD_UNSENT || status == MG_FIELD_COMPRESSED)
 				mgrepl_value_damaged("a value of an index");
 			if (index == NULL)
 				continue;

@@ -758,6 +758,8 @@ mgrepl_capture_emit(mg_seqno last_seen, uint64 trx_id, uint16 flags, char *to, c
 	MG_ASSERT(mgrepl_open.closed);
 	memset(&header, 0, sizeof(header));
 	header.flags = flags | MG_WS_UPGRADED | (mgrepl_open.at.n_statements > 0 ? MG_WS_STATEMENT : 0);
+	if (mgrepl_open.has_compressed)
+		header.flags |= MG_WS_COMPRESSED;
 	header.database = mgrepl_database_number();
 	header.last_seen = last_seen;
 	header.trx_id = trx_id;

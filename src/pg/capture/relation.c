@@ -19,6 +19,7 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/toast_compression.h"
 #include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/pg_am.h"
@@ -203,6 +204,7 @@ describe_columns(MgRelInfo *info, Relation rel)
 		column->attnum = att->attnum;
 		/* Whatever attstorage says now, an older row may be stored otherwise. */
 		column->toastable = att->attlen == -1;
+		column->uses_lz4 = att->attcompression == TOAST_LZ4_COMPRESSION;
 		column->is_identity = is_identity(info, att->attnum);
 		column->codec = mgrepl_codec_build(att->atttypid);
 		info->needs |= mgrepl_codec_needs(column->codec);

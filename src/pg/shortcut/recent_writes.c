@@ -66,7 +66,7 @@ find_footprint(const void *record, size_t len, mg_reader *regions)
 	mg_reader_init(&reader, record, len);
 	return mg_entry_decode(&reader, &entry) == MG_OK && entry.type == MG_ENTRY_WRITESET &&
 		mg_writeset_open_begin(&opening, reader.p, mg_reader_left(&reader), true) == MG_OK &&
-		(opening.ws.header.flags & ~(MG_WS_STRICT | MG_WS_UPGRADED)) == 0 &&
+		(opening.ws.header.flags & ~(MG_WS_STRICT | MG_WS_FLAGS_OF_FORMAT)) == 0 &&
 		mgrepl_footprint_find(&opening.ws, regions);
 }
 

@@ -133,6 +133,7 @@ typedef struct MgOpenWriteset
 	bool		chained;		/* some row version of this transaction was replaced by it, or some table is emptied, or `across` was not empty */
 	bool		unchecked;		/* some table was */
 	bool		by_content;		/* some event names an existing row by its content */
+	bool		has_compressed;	/* some field was written as MG_FIELD_COMPRESSED */
 	MgPosition	at;
 	uint64		rows;			/* row versions looked at */
 

@@ -17,6 +17,7 @@ typedef struct MgSentColumn
 {
 	AttrNumber	attnum;
 	bool		toastable;		/* may be stored out of line */
+	bool		uses_lz4;		/* is declared with COMPRESSION lz4, which every member must have */
 	bool		has_reg;		/* mgrepl_codec_has_reg */
 	bool		is_identity;	/* other nodes find the row by it */
 	MgCodec    *codec;

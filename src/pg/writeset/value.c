@@ -329,7 +329,7 @@ mgrepl_field_next(mg_reader *reader, const uint8 **bytes, uint32 *len)
 
 	*bytes = NULL;
 	*len = 0;
-	if (status == MG_FIELD_VALUE)
+	if (status == MG_FIELD_VALUE || status == MG_FIELD_COMPRESSED)
 	{
 		*len = mg_read_u32(reader);
 		*bytes = mg_read_bytes(reader, *len);
@@ -349,7 +349,7 @@ mgrepl_value_get_part(MgCodec *codec, mg_reader *reader, bool *isnull)
 	uint32		len;
 	int			status = mgrepl_field_next(reader, &bytes, &len);
 
-	if (reader->bad || status == MG_FIELD_UNSENT)
+	if (reader->bad || status == MG_FIELD_UNSENT || status == MG_FIELD_COMPRESSED)
 		mgrepl_value_damaged("a part of a value");
 	*isnull = status == MG_FIELD_NULL;
 	return *isnull ? (Datum) 0 : mgrepl_value_get(codec, bytes, len);

@@ -36,6 +36,7 @@
 #define MG_FIELD_NULL		0
 #define MG_FIELD_UNSENT		1	/* not changed: the row has it already */
 #define MG_FIELD_VALUE		2
+#define MG_FIELD_COMPRESSED	3	/* a value as the origin stores it; only in a new row */
 
 /* What must be neutral around a codec's work. */
 #define MG_NEEDS_ENCODING	0x01	/* client_encoding */
@@ -91,6 +92,18 @@ extern Datum mgrepl_value_get(MgCodec *codec, const uint8 *bytes, uint32 len);
 
 /* Appends a field: status, length, value. */
 extern void mgrepl_field_put(MgCodec *codec, StringInfo out, Datum value, bool isnull);
+
+/*
+ * Returns true if a value is stored compressed, and other nodes can store those bytes.  Every
+ * server has pglz.  The second function appends such a value as a field.  It needs a completed
+ * upgrade from release 1.7, and MG_WS_COMPRESSED in the writeset.
+ */
+extern bool mgrepl_field_can_be_compressed(const MgCodec *codec, Datum value, bool all_have_lz4);
+extern void mgrepl_field_put_compressed(StringInfo out, Datum value);
+
+/* Returns the value of a compressed field, still compressed.  "codec" is NULL if it is unknown. */
+extern struct varlena *mgrepl_field_get_compressed(const MgCodec *codec, const uint8 *bytes,
+												   uint32 len);
 
 /* Reads a field as far as its bytes; returns its status.  Marks the reader bad if it does not fit. */
 extern int	mgrepl_field_next(mg_reader *reader, const uint8 **bytes, uint32 *len);

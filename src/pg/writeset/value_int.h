@@ -3,7 +3,8 @@
  *
  *	 value.c        which form a type has; plain values, and values of values
  *	 value_names.c  values that name objects: regclass and its kin
- *	 value_bytes.c  the smallest parts of both
+ *	 value_stored.c values that are sent compressed
+ *	 value_bytes.c  the smallest parts of all three
  *
  * Nobody else's business; pg/writeset/value.h is the contract.
  */
