@@ -220,12 +220,15 @@ mgrepl_sync_wait_for_seqno(uint64 seqno)
 	return false;
 }
 
-/* A server stays open during its first state transfer, but has no leader to ask. */
+/*
+ * A server stays open during its first state transfer, but has no leader to ask.  A database that is
+ * not replicated must not wait for the provider, which may be waiting for CREATE DATABASE there.
+ */
 bool
 mgrepl_sync_wait_is_possible(void)
 {
 	return mgrepl_session_may(MG_SERVE_CURRENT_READS) &&
-		(!mgrepl_clustered() || mgrepl_node_takes_work());
+		(!mgrepl_in_database() || !mgrepl_clustered() || mgrepl_node_takes_work());
 }
 
 /* Returns true if the node has caught up.  The caller must then renew its snapshots. */
