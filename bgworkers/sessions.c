@@ -1,5 +1,5 @@
 /*
- * bgworkers/sessions.c - lists and signals this node's sessions for other nodes.
+ * bgworkers/sessions.c - serves other nodes' requests about this node's sessions and statistics.
  *
  * The provider must not wait for a lock on a catalog, and the notifier waits for commits.  So
  * neither can do this work.  The worker exits when it has been idle for a while.
@@ -10,10 +10,29 @@
 
 #include "bgworkers/worker.h"
 #include "bgworkers/workers.h"
-#include "pg/admin/sessions.h"
+#include "pg/gather/sessions.h"
 #include "pg/submit/wait.h"
 
 #define IDLE_MS		10000
+
+/* The kinds of mgrepl_direct_is_for_worker() */
+static const struct
+{
+	MgDirectKind kind;
+	MgCallServer server;
+}			servers[] = {
+	{MG_REQUEST_SESSIONS, mgrepl_sessions_serve},
+	{MG_REQUEST_CANCEL, mgrepl_sessions_serve},
+	{MG_REQUEST_TERMINATE, mgrepl_sessions_serve},
+};
+
+static void
+serve(const MgDirectMessage *request)
+{
+	for (size_t i = 0; i < lengthof(servers); i++)
+		if (servers[i].kind == request->kind)
+			mgrepl_call_serve(MG_BOX_WORKER, request, servers[i].server);
+}
 
 void
 mgrepl_sessions_main(const MgWork *work)
@@ -26,7 +45,7 @@ mgrepl_sessions_main(const MgWork *work)
 	{
 		mgrepl_worker_interrupts();
 		MemoryContextSwitchTo(scratch);
-		mgrepl_sessions_serve(&request);
+		serve(&request);
 		MemoryContextReset(scratch);
 	}
 }

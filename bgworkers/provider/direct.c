@@ -207,7 +207,7 @@ take_request(MgDirectMessage *request)
 		serve_safe_snapshot(request);
 		send_message(request);
 	}
-	else if (request->kind >= MG_REQUEST_SESSIONS)
+	else if (mgrepl_direct_is_for_worker(request->kind))
 	{
 		worker_needed_until_us = mgrepl_deadline(MG_DIRECT_TIMEOUT_MS);
 		enqueue(MG_BOX_WORKER, request);
@@ -248,7 +248,7 @@ mgrepl_provider_take_direct(uint32 member, const char *bytes, size_t len)
 	mg_read_copy(&r, message.body, message.len);
 	if (!mg_reader_done(&r) ||
 		(message.kind > MG_REQUEST_TERMINATE && message.kind != MG_REQUEST_CHECK_START &&
-		 message.kind != MG_REQUEST_SAFE_SNAPSHOT))
+		 message.kind != MG_REQUEST_SAFE_SNAPSHOT && !mgrepl_direct_is_for_worker(message.kind)))
 		return;
 	if (message.kind >= MG_REQUEST_CLOCK)
 		take_request(&message);

@@ -40,6 +40,13 @@ mgrepl_direct_shmem_init(void)
 }
 
 bool
+mgrepl_direct_is_for_worker(uint32 kind)
+{
+	return kind == MG_REQUEST_SESSIONS || kind == MG_REQUEST_CANCEL ||
+		kind == MG_REQUEST_TERMINATE || kind == MG_REQUEST_STATISTICS;
+}
+
+bool
 mgrepl_direct_put(MgDirectTray *tray, const MgDirectMessage *message)
 {
 	if (pg_atomic_read_u32(&tray->is_full) != 0)
@@ -127,54 +134,76 @@ mgrepl_direct_members(MgDirectCall calls[MG_MEMBERS_MAX])
 	return n;
 }
 
-/* Returns true if this message completes the call.  If a part is lost, none does. */
-static bool
+/* If a part is lost, the call stays incomplete. */
+static void
 add_reply(MgDirectCall *call, const MgDirectMessage *reply)
 {
-	if (reply->member != call->member || call->result > MG_REPLY_PART ||
-		reply->offset != (uint32) call->reply.len)
-		return false;
-	appendBinaryStringInfo(&call->reply, reply->body, (int) reply->len);
-	call->result = (MgDirectKind) reply->kind;
-	call->expires_us = reply->expires_us;
-	return call->result > MG_REPLY_PART;
+	if (reply->member != call->member || call->result > MG_REPLY_PART)
+		return;
+	if (reply->kind == MG_REPLY_ACCEPTED)
+		call->deadline_us = mgrepl_deadline(MG_DIRECT_ACCEPTED_MS);
+	else if (reply->offset == (uint32) call->reply.len)
+	{
+		appendBinaryStringInfo(&call->reply, reply->body, (int) reply->len);
+		call->result = (MgDirectKind) reply->kind;
+		call->expires_us = reply->expires_us;
+	}
+}
+
+/* Returns the earliest deadline of the incomplete calls, or 0 if all are complete. */
+static int64
+next_deadline(const MgDirectCall *calls, int n)
+{
+	int64		next_us = 0;
+
+	for (int i = 0; i < n; i++)
+		if (calls[i].result <= MG_REPLY_PART && (next_us == 0 || calls[i].deadline_us < next_us))
+			next_us = calls[i].deadline_us;
+	return next_us;
 }
 
 void
-mgrepl_direct_call(int box, MgDirectCall *calls, int n, MgDirectKind kind,
-				   const char *body, int len)
+mgrepl_direct_call_within(int box, MgDirectCall *calls, int n, MgDirectKind kind,
+						  const char *body, int len, int timeout_ms)
 {
-	int64		deadline_us = mgrepl_deadline(MG_DIRECT_TIMEOUT_MS);
+	int64		deadline_us = mgrepl_deadline(timeout_ms);
 	uint64		number = pg_prng_uint64(&pg_global_prng_state);
 	MgDirectMessage message = {.kind = kind,.box = box,.call = number,.len = len};
-	int			awaited = 0;
 
 	MG_ASSERT(len <= MG_DIRECT_BODY_BYTES);
 	memcpy(message.body, body, len);
 	for (int i = 0; i < n; i++)
 	{
 		calls[i].result = MG_REPLY_NONE;
+		calls[i].deadline_us = deadline_us;
 		initStringInfo(&calls[i].reply);
 		message.member = calls[i].member;
 		message.expires_us = calls[i].expires_us;
-		if (mgrepl_shared->provider_procno >= 0 && send_message(box, &message, deadline_us))
-			awaited++;
-		else
+		if (mgrepl_shared->provider_procno < 0 || !send_message(box, &message, deadline_us))
 			calls[i].result = MG_REPLY_UNREACHABLE;
 	}
-	while (awaited > 0 && mgrepl_direct_receive(box, &message, deadline_us))
+	while ((deadline_us = next_deadline(calls, n)) != 0 &&
+		   mgrepl_direct_receive(box, &message, deadline_us))
 	{
 		if (message.call != number)
 			continue;
 		for (int i = 0; i < n; i++)
-			awaited -= add_reply(&calls[i], &message);
+			add_reply(&calls[i], &message);
 		if (kind == MG_REQUEST_FIND_KEY && message.kind == MG_REPLY_DONE)
 			break;
 	}
 }
 
 void
-mgrepl_direct_reply(const MgDirectMessage *request, MgDirectKind kind, const StringInfoData *body)
+mgrepl_direct_call(int box, MgDirectCall *calls, int n, MgDirectKind kind,
+				   const char *body, int len)
+{
+	mgrepl_direct_call_within(box, calls, n, kind, body, len, MG_DIRECT_TIMEOUT_MS);
+}
+
+void
+mgrepl_direct_reply(int box, const MgDirectMessage *request, MgDirectKind kind,
+					const StringInfoData *body)
 {
 	MgDirectMessage part = {.member = request->member,.box = request->box,.call = request->call};
 
@@ -184,5 +213,5 @@ mgrepl_direct_reply(const MgDirectMessage *request, MgDirectKind kind, const Str
 		part.len = Min(body->len - part.offset, MG_DIRECT_BODY_BYTES);
 		part.kind = part.offset + part.len < (uint32) body->len ? MG_REPLY_PART : kind;
 		memcpy(part.body, body->data + part.offset, part.len);
-	} while (send_message(MG_BOX_WORKER, &part, request->expires_us) && part.kind == MG_REPLY_PART);
+	} while (send_message(box, &part, request->expires_us) && part.kind == MG_REPLY_PART);
 }

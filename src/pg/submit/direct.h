@@ -16,6 +16,7 @@
 #include "core/base.h"
 
 #define MG_DIRECT_TIMEOUT_MS	5000
+#define MG_DIRECT_ACCEPTED_MS	30000	/* the timeout after MG_REPLY_ACCEPTED */
 #define MG_DIRECT_BODY_BYTES	8192
 #define MG_DIRECT_CANCEL_BOXES	32
 
@@ -31,8 +32,9 @@ typedef enum MgDirectKind
 	MG_REPLY_NONE = 0,
 	MG_REPLY_PART,				/* a further reply continues the body */
 	MG_REPLY_DONE,
-	MG_REPLY_FAILED,			/* the body is empty, or an error (pg/admin/sessions.c) */
+	MG_REPLY_FAILED,			/* the body is empty, or an error (role_call.c) */
 	MG_REPLY_UNREACHABLE,		/* from the local provider, which has not sent the request */
+	MG_REPLY_ACCEPTED,			/* another process will reply; only to MG_REQUEST_STATISTICS */
 	MG_REPORT_SPACE = 6,		/* has its own layout (bgworkers/provider/volumes.c) */
 
 	/* The member's provider answers these. */
@@ -40,7 +42,7 @@ typedef enum MgDirectKind
 	MG_REQUEST_FIND_KEY,		/* pg/admin/cancel.c */
 	MG_REQUEST_CANCEL_KEY,
 
-	/* Its worker answers these (pg/admin/sessions.c). */
+	/* Its worker answers these (pg/gather/sessions.c). */
 	MG_REQUEST_SESSIONS,
 	MG_REQUEST_CANCEL,
 	MG_REQUEST_TERMINATE,
@@ -49,8 +51,12 @@ typedef enum MgDirectKind
 	MG_REPORT_CONDITIONS,		/* has its own layout (bgworkers/provider/conditions.h) */
 
 	MG_REQUEST_CHECK_START = 24,	/* the provider answers it (pg/start/check.h) */
-	MG_REQUEST_SAFE_SNAPSHOT = 25	/* likewise, also for its own node (pg/lock/deferrable.h) */
+	MG_REQUEST_SAFE_SNAPSHOT = 25,	/* likewise, also for its own node (pg/lock/deferrable.h) */
+	MG_REQUEST_STATISTICS = 26	/* the worker accepts it (pg/gather/statistics.c) */
 } MgDirectKind;
+
+/* Does the sessions worker serve requests of this kind? */
+extern bool mgrepl_direct_is_for_worker(uint32 kind);
 
 typedef struct MgDirectMessage
 {
@@ -104,6 +110,7 @@ typedef struct MgDirectCall
 	int64		expires_us;		/* 0: there was no reply yet */
 	MgDirectKind result;		/* NONE or PART after a timeout */
 	StringInfoData reply;
+	int64		deadline_us;	/* private to direct.c */
 } MgDirectCall;
 
 /* Prepares a call for each other data member, and returns their number.  Needs status_lock. */
@@ -116,9 +123,16 @@ extern int	mgrepl_direct_members(MgDirectCall calls[MG_MEMBERS_MAX]);
 extern void mgrepl_direct_call(int box, MgDirectCall *calls, int n, MgDirectKind kind,
 							   const char *body, int len);
 
-/* For the worker.  Receiving returns false at the deadline. */
+/*
+ * The same with another timeout.  A member that accepts the request has MG_DIRECT_ACCEPTED_MS from
+ * then on.  The wait for all members ends as soon as one has timed out.
+ */
+extern void mgrepl_direct_call_within(int box, MgDirectCall *calls, int n, MgDirectKind kind,
+									  const char *body, int len, int timeout_ms);
+
+/* For workers.  Receiving returns false at the deadline. */
 extern bool mgrepl_direct_receive(int box, MgDirectMessage *message, int64 deadline_us);
-extern void mgrepl_direct_reply(const MgDirectMessage *request, MgDirectKind kind,
+extern void mgrepl_direct_reply(int box, const MgDirectMessage *request, MgDirectKind kind,
 								const StringInfoData *body);
 
 #endif							/* MGREPL_SUBMIT_DIRECT_H */

@@ -1,38 +1,33 @@
 /*
- * pg/admin/sessions.c - see sessions.h.
+ * pg/gather/sessions.c - see sessions.h.
  *
  * Each node uses PostgreSQL's own view and functions as the caller's role, so PostgreSQL's
  * privilege rules apply.  Bodies are in the format of libpq/pqformat.h:
  *
- *	 request   string role, u8 it is a superuser, u32 pid
+ *	 request   u32 pid
  *	 sessions  for each value: u8 not null, then a u64 timestamp or the value as a string
  *	 signal    u8 result
- *	 error     u32 SQLSTATE, string message, string detail
  */
 #include "postgres.h"
 
-#include "access/xact.h"
 #include "catalog/pg_type.h"
 #include "commands/dbcommands.h"
 #include "executor/spi.h"
 #include "funcapi.h"
 #include "libpq/pqformat.h"
+#include "miscadmin.h"
 #include "pgstat.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
-#include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 #include "utils/tuplestore.h"
 
-#include "pg/admin/sessions.h"
-#include "pg/node/error.h"
-#include "pg/submit/wait.h"
+#include "pg/gather/sessions.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/recode.h"
-#include "pg/util/run_as.h"
 
 /* The columns of mgrepl.session_list() after the first */
 #define SESSIONS_QUERY \
@@ -45,13 +40,6 @@ enum
 {
 	COLUMN_NODE = 0, COLUMN_DATABASE = 2, COLUMN_QUERY = 14, COLUMN_COUNT = 18
 };
-
-/* pq_sendstring() would convert it to the client's encoding. */
-static void
-put_string(StringInfo to, const char *string)
-{
-	appendBinaryStringInfo(to, string, (int) strlen(string) + 1);
-}
 
 /* ---- on the node that has the sessions ---- */
 
@@ -74,7 +62,7 @@ encode_sessions(StringInfo to)
 			if (SPI_gettypeid(desc, column) == TIMESTAMPTZOID)
 				pq_sendint64(to, DatumGetTimestampTz(value));
 			else
-				put_string(to, SPI_getvalue(SPI_tuptable->vals[i], desc, column));
+				mgrepl_call_put_string(to, SPI_getvalue(SPI_tuptable->vals[i], desc, column));
 		}
 	SPI_finish();
 }
@@ -88,112 +76,25 @@ signal_here(MgDirectKind kind, int pid)
 											Int64GetDatum(0)));
 }
 
-static void
-execute_request(const MgDirectMessage *request, StringInfo reply)
+MgDirectKind
+mgrepl_sessions_serve(const MgDirectMessage *request, StringInfo body, StringInfo reply)
 {
-	StringInfo	body = makeStringInfo();
-	Oid			role;
-
-	appendBinaryStringInfo(body, request->body, (int) request->len);
-	role = get_role_oid(pq_getmsgrawstring(body), false);
-
-	/* This node may lag, or have a role of its own with that name. */
-	if (pq_getmsgbyte(body) == 0 && superuser_arg(role))
-		ereport(ERROR,
-				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-				 errmsg("role \"%s\" is not a superuser on the calling node",
-						GetUserNameFromId(role, false))));
-	if (mgrepl_deadline_passed(request->expires_us))
-		ereport(ERROR, (errcode(ERRCODE_CANNOT_CONNECT_NOW), errmsg("request has expired")));
-	MG_RUN_AS(role, MG_RUN_DEFINER | MG_RUN_RESTRICTED);
-	{
-		if (request->kind == MG_REQUEST_SESSIONS)
-			encode_sessions(reply);
-		else
-			pq_sendbyte(reply,
-						signal_here((MgDirectKind) request->kind, (int) pq_getmsgint(body, 4)));
-	}
-	MG_END_RUN();
-}
-
-void
-mgrepl_sessions_serve(const MgDirectMessage *request)
-{
-	MemoryContext caller = CurrentMemoryContext;
-	StringInfo	reply = makeStringInfo();
-	volatile MgDirectKind result = MG_REPLY_DONE;
-
-	SetCurrentStatementStartTimestamp();
-	StartTransactionCommand();
-	PG_TRY();
-	{
-		PushActiveSnapshot(GetTransactionSnapshot());
-		execute_request(request, reply);
-	}
-	PG_CATCH();
-	{
-		const ErrorData *error;
-
-		MemoryContextSwitchTo(caller);
-		error = CopyErrorData();
-		FlushErrorState();
-		resetStringInfo(reply);
-		pq_sendint32(reply, error->sqlerrcode);
-		put_string(reply, error->message);
-		put_string(reply, error->detail != NULL ? error->detail : "");
-		result = MG_REPLY_FAILED;
-	}
-	PG_END_TRY();
-	AbortCurrentTransaction();	/* nothing was written */
-	MemoryContextSwitchTo(caller);
-	mgrepl_direct_reply(request, result, reply);
+	if (request->kind == MG_REQUEST_SESSIONS)
+		encode_sessions(reply);
+	else
+		pq_sendbyte(reply, signal_here((MgDirectKind) request->kind, (int) pq_getmsgint(body, 4)));
+	return MG_REPLY_DONE;
 }
 
 /* ---- on the caller's node ---- */
-
-static int
-other_members(MgDirectCall calls[MG_MEMBERS_MAX])
-{
-	int			n;
-
-	mgrepl_require_loaded();
-	LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
-	n = mgrepl_direct_members(calls);
-	LWLockRelease(mgrepl_shared->status_lock);
-	return n;
-}
 
 static void
 call_members(MgDirectCall *calls, int n, MgDirectKind kind, int pid)
 {
 	StringInfo	body = makeStringInfo();
 
-	put_string(body, GetUserNameFromId(GetUserId(), false));
-	pq_sendbyte(body, superuser());
 	pq_sendint32(body, pid);
-	mgrepl_direct_call(MG_BOX_BACKEND(MgMyProcno()), calls, n, kind, body->data, body->len);
-}
-
-static void
-report_failure(MgDirectCall *call, int elevel, const char *action)
-{
-	int			code = ERRCODE_CANNOT_CONNECT_NOW;
-	const char *reason = "the node did not answer in time";
-	const char *detail = "";
-
-	if (call->result == MG_REPLY_UNREACHABLE)
-		reason = "the node is unreachable";
-	else if (call->result == MG_REPLY_FAILED)
-	{
-		code = (int) pq_getmsgint(&call->reply, 4);
-		reason = mgrepl_recode(pq_getmsgrawstring(&call->reply), InvalidOid);
-		detail = mgrepl_recode(pq_getmsgrawstring(&call->reply), InvalidOid);
-	}
-	ereport(elevel,
-			(errcode(elevel == ERROR ? code : ERRCODE_WARNING),
-			 errmsg("could not %s on node \"%s\": %s", action, call->name, reason),
-			 detail[0] != '\0' ? errdetail_internal("%s", detail) : 0,
-			 call->result != MG_REPLY_FAILED ? errhint("Connect to that node directly.") : 0));
+	mgrepl_call_as_caller(calls, n, kind, body, MG_DIRECT_TIMEOUT_MS);
 }
 
 static void
@@ -244,7 +145,7 @@ mgrepl_session_rows(PG_FUNCTION_ARGS)
 {
 	const ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
 	MgDirectCall calls[MG_MEMBERS_MAX];
-	int			n = other_members(calls);
+	int			n = mgrepl_call_members(calls);
 	StringInfo	local = makeStringInfo();
 
 	InitMaterializedSRF(fcinfo, 0);
@@ -256,7 +157,7 @@ mgrepl_session_rows(PG_FUNCTION_ARGS)
 		if (calls[i].result == MG_REPLY_DONE)
 			put_sessions(result, calls[i].name, &calls[i].reply);
 		else
-			report_failure(&calls[i], WARNING, "list sessions");
+			mgrepl_call_report_failure(&calls[i], WARNING, "list sessions");
 	}
 	return (Datum) 0;
 }
@@ -268,7 +169,7 @@ signal_there(MgDirectCall *call, MgDirectKind kind, int pid)
 	if (call->result == MG_REPLY_DONE)
 		call_members(call, 1, kind, pid);
 	if (call->result != MG_REPLY_DONE)
-		report_failure(call, ERROR, psprintf("signal process %d", pid));
+		mgrepl_call_report_failure(call, ERROR, psprintf("signal process %d", pid));
 	if (pq_getmsgbyte(&call->reply) != 0)
 		return true;
 	ereport(WARNING,
@@ -282,7 +183,7 @@ signal_session(FunctionCallInfo fcinfo, MgDirectKind kind, Oid builtin)
 {
 	const char *node = text_to_cstring(PG_GETARG_TEXT_PP(0));
 	MgDirectCall calls[MG_MEMBERS_MAX];
-	int			n = other_members(calls);
+	int			n = mgrepl_call_members(calls);
 
 	if (!DatumGetBool(DirectFunctionCall2(has_function_privilege_id, ObjectIdGetDatum(builtin),
 										  CStringGetTextDatum("EXECUTE"))))
