@@ -612,13 +612,20 @@ capture_update(MgRelInfo *info, Relation rel, TriggerData *data)
 	bool		own = is_own_version(old, data->tg_trigtuple);
 	uint64		old_number = ++mgrepl_open.rows;
 	MgRowChange change = {.info = info,.new = new,.number = ++mgrepl_open.rows};
+	bool		was_locked = is_locked_for_update(old, data->tg_trigtuple);
+
+	/*
+	 * After FOR UPDATE, the heap counts any update as one of the keys, and so must appliers.  An upsert or a BEFORE trigger
+	 * takes that lock if a key is assigned.  In optimistic mode, it would fail the transactions that reference the row.
+	 */
+	bool		locks_keys = was_locked && mgrepl_is_transparent();
 
 	mgrepl_unsent_check_change(data, own);
 	change.was_own = own;
 
 	/* Appliers may see no change in a key that is changed twice, or is assigned its old value. */
-	if (mgrepl_keys_update(info->keys, rel, old, old_number, new, change.number) != MG_KEY_UPDATE)
-		change.was_locked = is_locked_for_update(old, data->tg_trigtuple);
+	if (mgrepl_keys_update(info->keys, rel, old, old_number, new, change.number, locks_keys) != MG_KEY_UPDATE)
+		change.was_locked = was_locked;
 	else
 		change.lock = MG_KEY_UPDATE;
 	if (identity_changed(info, rel, old, new))

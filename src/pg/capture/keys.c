@@ -1005,7 +1005,7 @@ mgrepl_keys_delete(MgRelKeys *keys, TupleTableSlot *old, uint64 row)
 
 mg_key_strength
 mgrepl_keys_update(MgRelKeys *keys, Relation rel, TupleTableSlot *old, uint64 old_row,
-				   TupleTableSlot *new, uint64 new_row)
+				   TupleTableSlot *new, uint64 new_row, bool locks_keys)
 {
 	bool		key_update = false;
 
@@ -1017,7 +1017,7 @@ mgrepl_keys_update(MgRelKeys *keys, Relation rel, TupleTableSlot *old, uint64 ol
 		MgIndexKey *key = &keys->indexes[i];
 
 		key->changed = index_changed(key, rel, old, new);
-		key_update |= key->changed && key->plain;
+		key_update |= (key->changed || locks_keys) && key->plain;
 	}
 
 	for (int i = 0; i < keys->n_indexes; i++)
@@ -1048,6 +1048,13 @@ bool
 mgrepl_keys_lock(MgRelKeys *keys, TupleTableSlot *row, uint64 number, mg_key_strength strength)
 {
 	mg_key		key = mgrepl_keys_row(keys, row, strength);
+
+	/* The key of the content would conflict with the updates that FOR KEY SHARE permits. */
+	if (keys->identity < 0 && strength == MG_KEY_KEY_SHARE && !mgrepl_keys_locked_by_content(keys, row))
+	{
+		add_key(mgrepl_keys_row_to_lock(keys, row, strength).key, strength);
+		return true;
+	}
 
 	/* A weaker key than that of a change, because an inserted identical row may share it. */
 	if (keys->identity < 0)

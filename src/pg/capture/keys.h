@@ -57,10 +57,11 @@ extern void mgrepl_keys_branches(const MgRelKeys *keys);
 /*
  * The keys of one changed row, given to mgrepl_capture_key.  The numbers tell
  * rows apart (mgrepl_evaluate).  An update returns how strongly it locks the row.
+ * With "locks_keys", it locks the plain unique values even if they stay.
  */
 extern void mgrepl_keys_insert(MgRelKeys *keys, TupleTableSlot *new, uint64 row);
 extern mg_key_strength mgrepl_keys_update(MgRelKeys *keys, Relation rel, TupleTableSlot *old, uint64 old_row,
-										  TupleTableSlot *new, uint64 new_row);
+										  TupleTableSlot *new, uint64 new_row, bool locks_keys);
 extern void mgrepl_keys_delete(MgRelKeys *keys, TupleTableSlot *old, uint64 row);
 
 /*

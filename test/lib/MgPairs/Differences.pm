@@ -170,29 +170,6 @@ sub _acts_as_share
 	  || (_deadlocks($got) && _deadlocks($shared));
 }
 
-# Returns true if one text takes KEY SHARE, and the other locks FOR UPDATE because it assigns a key.
-sub _shares_beside_assigned_key
-{
-	my ($shape, $sharer, $other) = @_;
-	my $locks_first = $shape->{name} eq 'triggered' ? qr// : qr/DO UPDATE/;
-
-	return "@$sharer" =~ /(?<!DO SELECT )FOR KEY SHARE|(?:INTO|UPDATE) child/
-	  && "@$other" =~ /$locks_first SET (?:id|u) /;
-}
-
-# Returns true if the transaction with KEY SHARE behaves as if it had run before the update.
-sub _shares_replaced_version
-{
-	my ($pair, $got, $expected, $one_server) = @_;
-
-	return 0 if $got->{waits} != $expected->{waits};
-	return _shares_beside_assigned_key(@$pair{qw(shape meeting held)})
-	  && _same($got, $one_server->('second holder'))
-	  if $got->{waits};
-	return $pair->{later} && _shares_beside_assigned_key(@$pair{qw(shape later meeting)})
-	  && $expected->{later} eq 'ERROR 40001' && _same($got, $one_server->('holder second'));
-}
-
 my $serializable = 'BEGIN ISOLATION LEVEL SERIALIZABLE';
 
 # Returns true if the first statements can add a unique value that the others free.
@@ -295,15 +272,6 @@ our @entries = (
 			  && join(';', @{ $pair->{held} }) =~ / SET .*;.*(?:DELETE|FOR UPDATE| SET (?:id|u) )/s
 			  && _finds_locked($pair, $got, $one_server, map { "$_ FOR UPDATE" } @rows);
 		},
-	},
-	{
-		manual => 'assigns a key column its old value',
-		reason => 'Appliers lock by the changed values.  A stronger lock would need stronger keys.',
-		case   => {
-			shape   => shape('primary'),
-			held    => ['INSERT INTO t VALUES ($1 + 1) ON CONFLICT (id) DO UPDATE SET id = t.id, v = 1'],
-			meeting => ['SELECT * FROM t WHERE id = $1 + 1 FOR KEY SHARE'] },
-		explains => \&_shares_replaced_version,
 	},
 	{
 		dimensions => ['do_select'],

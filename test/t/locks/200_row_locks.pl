@@ -22,6 +22,7 @@ CREATE UNIQUE INDEX ON t (lower(mail));
 CREATE TABLE child (id int PRIMARY KEY, t int REFERENCES t);
 CREATE TABLE booking (id int PRIMARY KEY, room int, EXCLUDE (room WITH =));
 CREATE TABLE keyless (v int);
+CREATE TABLE coded (code int UNIQUE, v int);
 CREATE TABLE part (id int PRIMARY KEY, v int) PARTITION BY RANGE (id);
 CREATE TABLE part1 PARTITION OF part FOR VALUES FROM (0) TO (10);
 CREATE TABLE part2 PARTITION OF part DEFAULT;
@@ -32,6 +33,7 @@ CREATE TABLE big_child (id int PRIMARY KEY, big int REFERENCES big);
 INSERT INTO t SELECT generate_series(1, 9);
 INSERT INTO booking VALUES (1, 1);
 INSERT INTO keyless VALUES (1);
+INSERT INTO coded VALUES (1, 0);
 INSERT INTO part VALUES (1, 0);
 INSERT INTO own SELECT generate_series(1, 100), 0;
 INSERT INTO big SELECT generate_series(1, 12000), 0});
@@ -92,6 +94,13 @@ my @cases = (
 	[ 'ALTER TABLE keyless ADD w int DEFAULT 5', 'SELECT * FROM keyless WHERE v = 3', '3|5',
 		'a reader waits for DDL' ]);
 after_commit(@$_) for @cases;
+
+after_commit('INSERT INTO coded VALUES (1) ON CONFLICT (code) DO UPDATE SET code = 1, v = 1',
+	'SELECT v FROM coded FOR KEY SHARE', 1, 'FOR KEY SHARE follows an upsert that assigns the key');
+
+must($two,   'BEGIN; UPDATE coded SET v = 2');
+must($three, 'BEGIN; SELECT FROM coded FOR KEY SHARE; INSERT INTO coded VALUES (2); COMMIT');
+is(outcome($two->run('COMMIT')), '', 'an update commits beside FOR KEY SHARE on a unique value');
 
 must($two, 'BEGIN; SELECT FROM keyless WHERE v = 3 FOR KEY SHARE');
 ok(start_waiting($watcher, $three, 'UPDATE keyless SET v = 4 WHERE v = 3 RETURNING v'),
