@@ -9,6 +9,8 @@
 #include "core/group/group.h"
 #include "core/keytable.h"
 
+_Static_assert(MG_LOCK_ACCESS_EXCLUSIVE - 1 <= 7, "an mg_batch_row has three bits for the mode");
+
 /* The open notices with the same kind, key, mode and member */
 typedef struct open_notice
 {
@@ -178,9 +180,9 @@ mg_batches_report(mg_node *node, const mg_lock_op *op)
 		uint32_t	position;
 		mg_batch_row row;
 
-		if (!mg_row_set_find(&batch->rows, mg_batch_row_make(op->key, op->mode), &position) ||
-			!mg_row_set_get(&batch->rows, position, &row))
+		if (!mg_row_set_find(&batch->rows, mg_batch_row_make(op->key, op->mode), &position))
 			continue;
+		MG_ASSERT(mg_row_set_get(&batch->rows, position, &row));
 		report.mode = mg_batch_row_mode(row);
 		report.slot = batch->lock.slot;
 		report.pid = batch->lock.pid;
@@ -197,6 +199,7 @@ mg_batches_report(mg_node *node, const mg_lock_op *op)
 static void
 answer_session(mg_node *node, uint32_t slot, verification *v, bool is_decided)
 {
+	MG_ASSERT(!is_decided || v->n_rivals == 0);
 	mg_lock_op_encode(&node->locks.to_owner, &(mg_lock_op) {
 		.type = MG_LOCK_GRANT,.slot = slot,.tag = v->tag,.pid = is_decided ? v->n_free : 0,
 		.key = !is_decided,.value = v->after
@@ -287,6 +290,7 @@ ask_rivals(mg_node *node, const mg_slot_batch *batch, const mg_batch_row *rows)
 	const verification *v = &batch->verifying;
 	question_id id = {node->config.incarnation, batch->lock.slot, v->tag};
 
+	MG_ASSERT(v->n_rivals > 0 && v->n_free > 0);
 	for (uint32_t at = 0; at < v->n_rivals; at++)
 	{
 		int			i = mg_peer_of_member(node, v->rivals[at]);
@@ -419,5 +423,6 @@ mg_batches_free(mg_node *node)
 		end_batch(batches, batches->first);
 	while (mg_row_store_sweep(&batches->store))
 		continue;
+	MG_ASSERT(batches->store.memory_bytes == 0 && batches->store.file_bytes == 0);
 	mg_batches_forget_notices(node);
 }

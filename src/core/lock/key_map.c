@@ -64,6 +64,7 @@ mg_key_map_add(mg_key_map *map, uint64_t key, size_t bytes)
 {
 	mg_key_entry *entry = mg_alloc(bytes);
 
+	MG_ASSERT(bytes >= sizeof(mg_key_entry) && map->n_entries <= map->n_buckets);
 	if (map->n_entries == map->n_buckets)
 		grow(map);
 	entry->key = key;
@@ -77,8 +78,9 @@ mg_key_map_remove(mg_key_map *map, mg_key_entry *entry)
 {
 	mg_key_entry **link = bucket_of(map, entry->key);
 
-	while (*link != entry)
+	while (*link != NULL && *link != entry)
 		link = &(*link)->next;
+	MG_ASSERT(*link != NULL);
 	*link = entry->next;
 	mg_free(entry);
 	if (--map->n_entries == 0)
@@ -95,6 +97,7 @@ mg_key_map_clear(mg_key_map *map)
 			mg_free(entry);
 			map->n_entries--;
 		}
+	MG_ASSERT(map->n_entries == 0);
 	mg_free((void *) map->buckets);
 	*map = (mg_key_map) {0};
 }

@@ -89,6 +89,7 @@ find_asked(const mg_lock_table *t, uint64_t key)
 static void
 end_report(mg_lock_table *t, report *r)
 {
+	MG_ASSERT(r->lock.granted && r->lock.notices == NULL && r->lock.holes == NULL);
 	mg_list_leave(&r->of_row);
 	mg_list_leave(&r->of_locker);
 	mg_lock_dequeue(t, &r->lock);
@@ -194,6 +195,7 @@ is_valid(const mg_lock_table *t, const mg_notice *notice)
 static void
 send_notice(mg_lock_table *t, mg_lock_op_type type, const mg_lock *lock, const mg_notice *notice)
 {
+	MG_ASSERT(is_valid(t, notice));
 	t->steps += MG_STEPS_PER_LOCK;
 	t->send(t->arg, notice->member, &(mg_lock_op) {
 		.type = (uint8_t) type,.kind = lock->op.kind,.mode = row_mode(lock),.key = lock->op.key,
@@ -236,6 +238,7 @@ notify(mg_lock_table *t, mg_lock *lock, int member)
 {
 	mg_notice  *notice = lock->notices;
 
+	MG_ASSERT(member != lock->locker->member);
 	if (!t->members[member].live)
 		return true;
 	while (notice != NULL && notice->member != member)
@@ -304,6 +307,7 @@ recall_scopes(mg_lock_table *t, const mg_lock *batch)
 	uint8_t		mode = row_mode(batch);
 	bool		is_clear = true;
 
+	MG_ASSERT(batch->op.kind == MG_LOCK_BATCH);
 	for (mg_cache_entry *e = mg_cache_chain(t, batch->op.table); e != NULL; e = e->chain)
 	{
 		if (e->name != batch->op.table || e->member == batch->locker->member)
@@ -345,6 +349,8 @@ notify_of_earlier_locks(mg_lock_table *t, const mg_lock *batch)
 	int			own = batch->locker->member;
 	uint64_t	end = t->steps + MG_LOCK_ROUND_STEPS;
 
+	/* Later locks find the batch lock only if it is in its object. */
+	MG_ASSERT(batch->object != NULL && !batch->granted);
 	if (scan->since != batch->since)
 		*scan = (mg_notice_scan) {.since = batch->since};
 	if (scan->paused != 0 && !mg_member_is_probed(t, own, scan->paused))

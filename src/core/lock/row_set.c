@@ -18,6 +18,10 @@
 #define SLOTS_PER_ROW		2
 #define ROW_BYTES			(sizeof(mg_batch_row) + SLOTS_PER_ROW * sizeof(uint32_t))
 
+_Static_assert((SEGMENT_ROWS_MIN & (SEGMENT_ROWS_MIN - 1)) == 0 && (GROWTH & (GROWTH - 1)) == 0 &&
+			   (SEGMENT_ROWS_MAX & (SEGMENT_ROWS_MAX - 1)) == 0, "slots are computed with a mask");
+_Static_assert(SLOTS_PER_ROW > 1, "each search ends at an empty slot");
+
 struct mg_row_segment
 {
 	mg_row_segment *older;
@@ -87,6 +91,7 @@ mg_row_set_add(mg_row_set *set, mg_row_store *store, uint32_t position, mg_batch
 	mg_row_segment *segment;
 	uint32_t	slot;
 
+	MG_ASSERT(position < MG_BATCH_ROWS_MAX);
 	if (!has_room(set->newest, position))
 		add_segment(set, store, position, bytes_max);
 	segment = set->newest;
@@ -122,6 +127,7 @@ mg_row_set_cut(mg_row_set *set, mg_row_store *store, uint32_t position)
 	/* An emptied segment is used again, unless outdated slots have filled its index. */
 	if (set->newest != NULL && set->newest->n_rows == 0 && !has_room(set->newest, position))
 		retire_newest(set, store);
+	MG_ASSERT(set->newest == NULL || set->newest->first + set->newest->n_rows <= position);
 }
 
 void
@@ -137,10 +143,12 @@ mg_row_store_sweep(mg_row_store *store)
 	for (uint32_t n_freed = 0; store->retired != NULL && n_freed < SEGMENT_ROWS_MAX;)
 	{
 		mg_row_segment *segment = store->retired;
+		uint64_t   *bytes = segment->is_long ? &store->file_bytes : &store->memory_bytes;
 
+		MG_ASSERT(*bytes >= bytes_of(segment));
 		store->retired = segment->older;
 		n_freed += segment->cap;
-		*(segment->is_long ? &store->file_bytes : &store->memory_bytes) -= bytes_of(segment);
+		*bytes -= bytes_of(segment);
 		if (segment->is_long)
 			(void) mg_long.cut(segment->rows, bytes_of(segment), 0);
 		else
