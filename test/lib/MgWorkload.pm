@@ -427,7 +427,7 @@ sub generate
 		push @clients, migrator(@tables[ grep { $_ % $migrators == $m } 0 .. $#tables ]);
 	}
 
-	# Batches of 11,000 rows exceed the test's mgrepl.lock_memory.
+	# A statement on 11,000 rows takes a batch lock.
 	if ($tables{item} && !$is_long)
 	{
 		$setup .= "INSERT INTO item SELECT generate_series($items + 1, 11000);" if one_of(0, 1);
