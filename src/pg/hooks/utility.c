@@ -211,14 +211,19 @@ refreshes_record(const RefreshMatViewStmt *stmt)
 	return OidIsValid(record) && RangeVarGetRelid(stmt->relation, NoLock, true) == record;
 }
 
+/* mgrepl_clustered() comes last, because it waits for a provider that may be unable to start. */
 static void
-note_withdrawal(const Node *parsetree)
+note_withdrawal(Node *parsetree)
 {
-	if (mgrepl_is_applier || !mgrepl_replicate || !mgrepl_clustered())
+	bool		of_privileges = mgrepl_ddl_withdraws_privileges(parsetree);
+	bool		of_values = mgrepl_ddl_withdraws_values(parsetree);
+
+	if (!(of_privileges || of_values) || mgrepl_is_applier || !mgrepl_replicate ||
+		!concerns_cluster(parsetree) || !mgrepl_clustered())
 		return;
-	if (mgrepl_ddl_withdraws_privileges(parsetree))
+	if (of_privileges)
 		mgrepl_guard_note_change(MG_GUARD_PRIVILEGES);
-	if (mgrepl_ddl_withdraws_values(parsetree))
+	if (of_values)
 		mgrepl_guard_note_change(MG_GUARD_SEQUENCES);
 }
 

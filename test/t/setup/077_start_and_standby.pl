@@ -97,7 +97,7 @@ $c->wait_synced(1);
 # ---- a new server, whose replicated database is not there yet ----
 my $new = MgCluster->lone_server(name => 'new', main => 'postgres', conf => "mgrepl.database = 'shop'\n", without_extension => 1);
 $new->wait_log(1, qr/mgrepl waits for database "shop"/);
-ok($new->try(1, $_)->{ok}, $_) for 'SELECT 1', 'CREATE DATABASE other', 'DROP DATABASE other', 'CREATE ROLE owner', 'DROP OWNED BY owner', 'CREATE DATABASE shop OWNER owner';
+ok($new->try(1, $_)->{ok}, $_) for 'SELECT 1', 'SET work_mem = 1024', 'CREATE DATABASE other', 'DROP DATABASE other', 'CREATE ROLE owner', 'DROP OWNED BY owner', 'CREATE DATABASE shop OWNER owner';
 $new->wait_sql(1, q{SELECT count(DISTINCT backend_type) FROM pg_stat_activity WHERE datname = 'shop' AND backend_type LIKE 'mgrepl %'}, 5);
 pass('the workers come up when it is there');
 $log = PostgreSQL::Test::Utils::slurp_file($new->node(1)->logfile);
