@@ -161,6 +161,9 @@ File::Copy::copy(archive_of('a') . "/$last{a}", $_) or BAIL_OUT("$_: $!") for @r
 ends(\@plan, 5, qr/have is $common,/, 'recycled files at the end of an archive are skipped');
 unlink @recycled;
 
+system_or_bail(qw(gzip -1), map { archive_of('b') . "/$_" } $early_file, $late_file);
+ends(\@plan, 5, qr/have is $common,/, 'compressed files are searched too');
+
 # ---- archives on separate machines ----
 ends([ @form, map { list($_, '--count=1') } @all ], 5, qr/in common.*omits older checkpoints/s,
 	'lists that are too short are reported');
