@@ -1,4 +1,5 @@
-# mgreplctl restore --staging makes a writable copy that cannot reach its original.
+# mgreplctl restore --staging makes a writable copy that cannot reach its original.  The
+# isolation of any other copy ends when the operator makes it a member.
 
 use strict;
 use warnings;
@@ -105,5 +106,42 @@ ends([ qw(restore --in-place), '--pgdata=' . data('staging'), "--backup=$dir/bac
 sql('staging', 'SET mgrepl.replicate = off', 'DROP TABLESPACE late');
 must('join', invite('staging', 'second'), options('second'), qw(-- --no-sync));
 is(sql('second', $rows), '1 2 3', 'a node can join the copy');
+stop($_) for qw(second staging);
+
+# ---- other copies become members ----
+
+sub restore_isolated_copy
+{
+	my ($name) = @_;
+
+	must('restore', "--backup=$dir/backup", "--archive=$dir/archive", "--source=$original",
+		options($name), "--set=mgrepl.node_name=$name", '--set=pg_prewarm.autoprewarm_interval=1');
+	return like((try_sql($name, '\c other', 'SET mgrepl.dirty_reads = on', 'TABLE program'))[1],
+		qr/in an isolated copy/, "copy $name is isolated");
+}
+
+sub leaves_isolation
+{
+	my ($name, $cause) = @_;
+	my $blocks = data($name) . '/autoprewarm.blocks';
+
+	unlink "$dir/touched", $blocks;
+	MgCluster::wait_for('the foreign table',
+		sub { try_sql($name, '\c other', 'TABLE program'); -e "$dir/touched" });
+	stop($name, 'fast');
+	start($name);
+	ok(MgCluster::wait_for('the worker', sub { -e $blocks }),
+		"after $cause, it uses foreign servers, and runs all workers");
+	is(sql($name, 'SHOW archive_mode'), 'off', "... but does not write to the original's archive");
+	return;
+}
+
+sql('a', 'SET mgrepl.replicate = off', 'DROP TABLESPACE late');
+restore_isolated_copy($_) for qw(joined forced);
+sql('joined', "SELECT mgrepl.join('${\ invite('a', 'joined')}')");
+leaves_isolation('joined', 'a join');
+stop($_) for qw(a b joined);
+sql('forced', 'SELECT mgrepl.bootstrap(force => true)');
+leaves_isolation('forced', 'a forced bootstrap');
 
 done_testing();
