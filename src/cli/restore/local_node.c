@@ -191,6 +191,14 @@ cli_local_node_prepare(const cli_restore *p, const cli_local_node *local, const 
 
 	if (local->scope == CLI_REPLACE_ALL)
 		return true;
+
+	/* With this file, which a standby's backup has, recovery would wait for more WAL. */
+	snprintf(path, sizeof(path), "%s/standby.signal", incoming);
+	if (unlink(path) != 0 && errno != ENOENT)
+	{
+		cli_error("could not remove file \"%s\": %m", path);
+		return false;
+	}
 	text = cli_read_file(cli_server_path(&p->node.server, CONF_AUTO_FILE, path));
 	if (text == NULL)
 		return false;

@@ -30,7 +30,7 @@ typedef struct cli_local_node
  */
 extern bool cli_local_node_examine(cli_restore *p, cli_local_node *local);
 
-/* Before the replacement: gives the incoming files this machine's postgresql.auto.conf. */
+/* Before the replacement: the incoming files get this node's settings, and no standby.signal. */
 extern bool cli_local_node_prepare(const cli_restore *p, const cli_local_node *local,
 								   const char *incoming);
 

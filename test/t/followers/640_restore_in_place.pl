@@ -133,7 +133,7 @@ ends(restore('a', 'a'), 5, qr/cannot reach the end of the archive.*backup_label 
 
 # ---- to the end, from the backup of another node ----
 sql('b', 'SET mgrepl.replicate = off', 'DROP TABLESPACE space');
-back_up('b');
+back_up('b', '--write-recovery-conf');    # adds standby.signal, as in the backup of a standby
 sql('c', 'INSERT INTO t VALUES (4)');
 stop('c');
 my $source = '--source=host=' . sockets() . ' port=' . port('b');
