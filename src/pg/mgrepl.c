@@ -58,6 +58,7 @@
 #include "pg/patch/internals.h"
 #include "pg/patch/new_type.h"
 #include "pg/patch/patches.h"
+#include "pg/self_test/probe.h"
 #include "pg/shortcut/choose.h"
 #include "pg/sst/identity.h"
 #include "pg/sst/swap.h"
@@ -187,6 +188,7 @@ _PG_init(void)
 	mgrepl_xact_status_install();
 	mgrepl_certificate_replace_lost();
 	mgrepl_workers_register();
+	mgrepl_probe_register_decoy();
 	mgrepl_self_test_note_server();
 	mgrepl_internals_check_replacements();
 }

@@ -45,11 +45,19 @@ may_run(const BackgroundWorker *worker)
 	return false;
 }
 
+static bool
+may_start(const BackgroundWorker *worker)
+{
+	return strcmp(worker->bgw_type, MG_DECOY_WORKER) != 0 &&
+		(mgrepl_isolation_kind() == MG_ISOLATION_NONE || may_run(worker));
+}
+
+/* An isolated server cannot wait for the self-test, because the workers would be running. */
 void
 mgrepl_isolation_select_workers(void)
 {
-	if (mgrepl_isolation_kind() != MG_ISOLATION_NONE)
-		mgrepl_process_select_workers(may_run);
+	if (!mgrepl_process_select_workers(may_start) && mgrepl_isolation_kind() != MG_ISOLATION_NONE)
+		elog(FATAL, "mgrepl: unexpected list of background workers");
 }
 
 bool

@@ -15,6 +15,9 @@
 
 #include "postmaster/bgworker.h"
 
+/* The type of a worker that every server registers and removes, so that a probe can check that */
+#define MG_DECOY_WORKER	"mgrepl self-test decoy"
+
 /* From _PG_init, as soon as all settings are defined */
 extern void mgrepl_isolation_install(void);
 

@@ -46,8 +46,10 @@
 	X(STATEMENT_START, statement_start) \
 	X(SUBSCRIPTION, subscription) \
 	X(TABLE_COUNTS, table_counts) \
+	X(TABLESPACE_REDO, tablespace_redo) \
 	X(WAL_WRITER, wal_writer) \
-	X(WIDE_SNAPSHOT, wide_snapshot)
+	X(WIDE_SNAPSHOT, wide_snapshot) \
+	X(WORKER_LIST, worker_list)
 
 #define MG_PATCH_CONSTANT(constant, name)	MG_PATCH_##constant,
 

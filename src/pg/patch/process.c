@@ -101,7 +101,7 @@ mgrepl_process_force_termination(void)
 }
 
 /* The list is singly linked before PostgreSQL 18, and circular since.  This loop reads both. */
-void
+bool
 mgrepl_process_select_workers(bool (*may_run) (const BackgroundWorker *worker))
 {
 	void	   *node = BackgroundWorkerList.head.next;
@@ -113,9 +113,9 @@ mgrepl_process_select_workers(bool (*may_run) (const BackgroundWorker *worker))
 			(RegisteredBgWorker *) ((char *) node - offsetof(RegisteredBgWorker, rw_lnode));
 
 		has_own |= strcmp(entry->rw_worker.bgw_library_name, "mgrepl") == 0;
-		entry->rw_terminate = !may_run(&entry->rw_worker);
+		if (!may_run(&entry->rw_worker) && !mgrepl_patch_is_disabled(MG_PATCH_WORKER_LIST))
+			entry->rw_terminate = true;
 		node = entry->rw_lnode.next;
 	}
-	if (!has_own)
-		elog(FATAL, "mgrepl: unexpected list of background workers");
+	return has_own;
 }

@@ -1,7 +1,7 @@
 /*
  * pg/patch/process.h - replaces per-process state for which PostgreSQL has no hook.
  *
- * Probes: client_output, cancel_signal, held_interrupts, session_state.
+ * Probes: client_output, cancel_signal, held_interrupts, session_state, worker_list.
  * Tests: test/t/transactions/052_retried_statements.pl (client output),
  * test/t/transactions/004_conflicts.pl (cancel requests),
  * test/t/consistency/180_trial.pl (forced termination).
@@ -46,8 +46,8 @@ extern void mgrepl_process_set_timestamps(TimestampTz transaction_start,
 
 /*
  * Postmaster, after the last preloaded library: only the registered workers that may_run() accepts
- * are started.  It is FATAL if the postmaster's list does not show mgrepl's own workers.
+ * are started.  Returns false if the postmaster's list does not show mgrepl's own workers.
  */
-extern void mgrepl_process_select_workers(bool (*may_run) (const BackgroundWorker *worker));
+extern bool mgrepl_process_select_workers(bool (*may_run) (const BackgroundWorker *worker));
 
 #endif							/* MGREPL_PATCH_PROCESS_H */

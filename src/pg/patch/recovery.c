@@ -101,8 +101,11 @@ redo_tablespace(XLogReaderState *reader)
 void
 mgrepl_recovery_place_tablespaces(char *(*place) (Oid tablespace, const char *path))
 {
-	if (RmgrTable[RM_TBLSPC_ID].rm_redo != tblspc_redo)
-		elog(FATAL, "mgrepl: unexpected redo function for tablespaces");
+	RmgrData   *manager = &RmgrTable[RM_TBLSPC_ID];
+
+	if (manager->rm_redo != tblspc_redo && manager->rm_redo != redo_tablespace)
+		elog(ERROR, "mgrepl: unexpected redo function for tablespaces");
 	place_tablespace = place;
-	RmgrTable[RM_TBLSPC_ID].rm_redo = redo_tablespace;
+	if (!mgrepl_patch_is_disabled(MG_PATCH_TABLESPACE_REDO))
+		manager->rm_redo = redo_tablespace;
 }

@@ -5,7 +5,7 @@
  * PerformWalRecovery() always logs.  The next message of StartupXLOG() then comes after it has
  * selected the new timeline, and before it writes the history file.
  *
- * Probe: recovery, which checks the result of each use.
+ * Probes: recovery, which checks the result of each use, and tablespace_redo.
  */
 #ifndef MGREPL_PATCH_RECOVERY_H
 #define MGREPL_PATCH_RECOVERY_H
@@ -23,6 +23,7 @@ extern void mgrepl_recovery_skip_timelines(TimeLineID last);
 /*
  * From _PG_init: replay creates each tablespace in the existing directory that place() returns.
  * This replaces the redo function in RmgrTable, and the record's data during its call.
+ * It raises an error if another library has replaced that function.
  */
 extern void mgrepl_recovery_place_tablespaces(char *(*place) (Oid tablespace, const char *path));
 

@@ -65,6 +65,10 @@ extern Oid	mgrepl_probe_table(void);
 /* Waits for the next message of a second process.  If that has failed, raises its error. */
 extern const void *mgrepl_probe_receive(MgVisit *visit);
 
+/* From _PG_init: registers the worker that the probe worker_list expects not to run. */
+extern void mgrepl_probe_register_decoy(void);
+extern PGDLLEXPORT void mgrepl_probe_decoy_main(Datum arg);
+
 /* The visitors */
 extern PGDLLEXPORT void mgrepl_self_test_here(void);
 extern PGDLLEXPORT void mgrepl_probe_lock_waiter(void);
