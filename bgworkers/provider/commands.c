@@ -171,8 +171,14 @@ mgrepl_provider_bootstrap(bool force, bool resumes)
 		in.total = original_branch();
 	}
 	mgrepl_provider_step(&in);
-	if (mgrepl_me.has_differed && mg_node_get_state(mgrepl_me.node) == MG_STATE_JOINED)
+	if (mg_node_get_state(mgrepl_me.node) != MG_STATE_JOINED)
+		return;
+	if (mgrepl_me.has_differed)
 		take_mark_off();
+
+	/* The effects record the former members, and a copy must know them before it is synced. */
+	mgrepl_provider_carry_out_rest();
+	mgrepl_provider_name_former_members();
 }
 
 void

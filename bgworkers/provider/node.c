@@ -25,6 +25,7 @@
 #include "bgworkers/provider/voters.h"
 #include "core/address.h"
 #include "core/cert.h"
+#include "core/copy.h"
 #include "core/sole_writer.h"
 #include "host/log/home.h"
 #include "host/os/clock.h"
@@ -953,13 +954,18 @@ mgrepl_provider_search_members(void)
 	mgrepl_provider_add_setting_to_seeds();
 	in.text = mgrepl_me.seeds;
 	mgrepl_provider_step(&in);
+	mgrepl_provider_name_former_members();
+}
 
-	/*
-	 * Announce this branch to the members of the cluster that it comes from.  Only a synced node may
-	 * do so: one without a leader would take those addresses for seeds, and delay its election.
-	 */
+/* Tells the core where the members of the cluster were that this branch comes from. */
+void
+mgrepl_provider_name_former_members(void)
+{
+	mg_input	in = mgrepl_provider_input(MG_IN_ADDRESSES);
+
 	in.text = former_members;
-	if (former_members[0] != '\0' && mg_state_is_synced(mg_node_get_state(mgrepl_me.node)))
+	in.flags = MG_ADDRESSES_OF_PARENT;
+	if (former_members[0] != '\0')
 		mgrepl_provider_step(&in);
 }
 

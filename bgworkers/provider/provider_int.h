@@ -232,6 +232,7 @@ extern bool mgrepl_provider_lists_address(const char *list, const char *addresse
 extern void mgrepl_provider_add_setting_to_seeds(void);
 extern void mgrepl_provider_read_seeds(void);
 extern void mgrepl_provider_search_members(void);
+extern void mgrepl_provider_name_former_members(void);
 extern void mgrepl_provider_settle_sent_slots(void);
 extern bool mgrepl_provider_ring_is_drained(void);
 

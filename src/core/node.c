@@ -383,7 +383,7 @@ watch_primary(mg_node *node)
 	else if (node->state == MG_STATE_NON_PRIMARY && there && !node->differs &&
 			 (mg_is_arbitrator(node) ? node->told_epoch == node->epoch :
 			  node->committed >= node->sync_at && node->delivered >= node->lead_start && own_life_is_known(node)) &&
-			 (node->leading || node->probe == 0))
+			 (node->leading || node->probe == 0) && !mg_copy_still_searches(node))
 	{
 		node->sync_at = 0;
 		node->resumed = false;
@@ -404,6 +404,8 @@ join_is_done(mg_node *node)
 		return;					/* it does not count yet */
 	if (mg_is_arbitrator(node) ? node->told_epoch != node->epoch :
 		node->sync_at == 0 || node->committed < node->sync_at || node->delivered < node->sync_at)
+		return;
+	if (mg_copy_still_searches(node))
 		return;
 	node->sync_at = 0;
 	mg_node_shift_synced(node, "in the primary component and caught up");
@@ -627,7 +629,7 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 			mg_on_join(node, in->text, in->up, in->flags != 0);
 			break;
 		case MG_IN_ADDRESSES:
-			mg_on_addresses(node, in->text);
+			mg_on_addresses(node, in->text, (in->flags & MG_ADDRESSES_OF_PARENT) != 0);
 			break;
 		case MG_IN_QUORUM:
 			node->config.quorum = in->flags;

@@ -188,7 +188,8 @@ typedef enum mg_input_type
 	MG_IN_JOIN,					/* text: "host:port,host:port"; up: with a snapshot, whatever its data is;
 								 * flags 1: the operator has ordered it, so the node may change its branch */
 	MG_IN_ADDRESSES,			/* text as for JOIN: where members may be, too.  A member that hears no leader
-								 * asks there as well: the others may have moved, or the cluster may have others */
+								 * asks there as well: the others may have moved, or the cluster may have others.
+								 * flags: see core/copy.h */
 	MG_IN_LEAVE,				/* up: the process shuts down, so the node may keep its vote.  seqno, if not 0: the
 								 * same, and it waits so many milliseconds first.  If all data members do so
 								 * meanwhile, the node stops but remains a member.  flags 1: it keeps its vote,

@@ -425,7 +425,7 @@ stray_announces(stray *s)
 	s->announced_us = s->w->now;
 	for (int i = 0; i < s->w->n; i++)
 		len += (size_t) snprintf(all + len, sizeof(all) - len, "%s,", s->w->hosts[i].address);
-	stray_step(s, (mg_input) {.type = MG_IN_ADDRESSES,.text = all});
+	stray_step(s, (mg_input) {.type = MG_IN_ADDRESSES,.text = all,.flags = MG_ADDRESSES_OF_PARENT});
 }
 
 bool
@@ -478,6 +478,7 @@ stray_starts(stray *s, mg_seqno seqno)
 	host_start(s->w, s->host);	/* the host's own core gets no input */
 	config = s->host->node->config;
 	config.incarnation = mg_mix64(config.incarnation) | 1;
+	s->announced_us = s->w->now - SECOND;
 	s->node = mg_node_new(&config, &position, host_time(s->w, s->host));
 	if (s->saved.len > 0)
 		stray_step(s, (mg_input) {.type = MG_IN_RESTORE,.bytes = s->saved.data,

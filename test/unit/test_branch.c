@@ -5,6 +5,8 @@
  */
 #include "cluster.h"
 
+#include "core/copy.h"
+
 #define SECONDS(n)		((n) * 2000)	/* steps */
 
 static void
@@ -281,6 +283,66 @@ a_node_that_has_left_or_diverged_closes_no_majority(void **state)
 	assert_majority_prevails(MG_BOOTSTRAP_DIFFERED | MG_BOOTSTRAP_RESTORED, true);
 }
 
+/*
+ * Runs the copy on node 2 as the provider does, with these seeds.  Returns true if it would have
+ * served clients, and checks that it has searched before.
+ */
+static bool
+copy_serves(world *w, const char *seeds)
+{
+	mg_input	parent = {.type = MG_IN_ADDRESSES,.text = "host:100,host:101",
+	.flags = MG_ADDRESSES_OF_PARENT};
+	int			steps_as_leader = 0;
+
+	for (int k = 0; k < SECONDS(9); k++)
+	{
+		if (k % SECONDS(1) == 0)
+		{
+			feed(w, 2, &(mg_input) {.type = MG_IN_ADDRESSES,.text = seeds});
+			feed(w, 2, &parent);
+		}
+		run(w, 1);
+		steps_as_leader += w->h[2].node->leading;
+		if (mg_state_is_synced(mg_node_get_state(w->h[2].node)) && !is_closed(w, 2))
+		{
+			assert_true(steps_as_leader > SECONDS(2));
+			return true;
+		}
+	}
+	assert_state(w, 2, MG_STATE_SYNCED);
+	return false;
+}
+
+static void
+a_copy_searches_for_its_original_before_it_serves(void **state)
+{
+	world	   *w = settled(3, 15110);
+	mg_input	forced = {.type = MG_IN_BOOTSTRAP,.up = true,.uuid = w->uuid};
+
+	(void) state;
+	memset(w->agreed, 0, sizeof(w->agreed));
+	w->n_agreed = SEQNOS_MAX;
+	w->h[2].cut = true;
+	run(w, SECONDS(8));
+	node_start(w, 2, w->h[2].committed, true);
+	feed(w, 2, &forced);
+	assert_true(copy_serves(w, ""));
+
+	/* mgrepl.cluster_address of a backup names the original's members. */
+	restart(w, 2);
+	assert_true(copy_serves(w, "host:100,host:101"));
+
+	w->h[2].cut = false;
+	restart(w, 2);
+	assert_false(copy_serves(w, ""));
+
+	node_start(w, 2, w->h[2].committed, true);
+	feed(w, 2, &forced);
+	assert_false(is_closed(w, 2));
+	assert_false(copy_serves(w, ""));
+	world_free(w);
+}
+
 static void
 the_last_member_keeps_its_rank_when_it_leaves(void **state)
 {
@@ -428,6 +490,7 @@ main(void)
 		cmocka_unit_test(a_closed_member_that_is_forced_closes_the_other_branch),
 		cmocka_unit_test(a_resumed_backup_is_a_copy),
 		cmocka_unit_test(a_node_that_has_left_or_diverged_closes_no_majority),
+		cmocka_unit_test(a_copy_searches_for_its_original_before_it_serves),
 		cmocka_unit_test(the_last_member_keeps_its_rank_when_it_leaves),
 		cmocka_unit_test(only_the_operator_moves_a_node),
 		cmocka_unit_test(members_in_contact_follow_and_a_returning_majority_waits),

@@ -71,7 +71,8 @@ mg_branch_enter(mg_node *node, const mg_branch *branch)
 		mg_fx_log(node, "group: this node is now on branch %s, and was on branch %s",
 				  mg_branch_name_of(branch->id).text, mg_branch_name_of(b->own.id).text);
 		node->seen_epoch = node->promised;	/* the epochs of the old branch do not count */
-		b->other_us = b->held_until = 0;
+		b->other_us = b->held_until = b->searches_until = 0;
+		b->has_original = false;
 		b->superseded_by = (mg_other_branch) {0};
 	}
 	b->own = *branch;
@@ -534,7 +535,46 @@ mg_branch_takes(mg_node *node, const mg_frame_header *fh, mg_msg_type type, mg_r
 	return type == MG_MSG_REFUSE && take_notice(node, fh, body);
 }
 
-/* ---- copies whose key is refused ---- */
+/* ---- copies and their originals ---- */
+
+/* Does the node know its current view?  Otherwise it could take a member for one of the parent. */
+static bool
+may_contact_parent(const mg_node *node)
+{
+	return mg_state_is_synced(node->state) ||
+		(node->branches.has_original && node->self != 0 && mg_leader_is_there(node));
+}
+
+void
+mg_copy_note_parent(mg_node *node)
+{
+	mg_branches *b = &node->branches;
+
+	b->has_original = b->own.id != 0 && mg_branch_is_copy(b->own.id) && !mg_is_arbitrator(node);
+}
+
+void
+mg_copy_contact_parent(mg_node *node, const char *address)
+{
+	if (node->branches.own.id != 0 && !mg_is_arbitrator(node) && may_contact_parent(node))
+		mg_branch_announce(node, address);
+}
+
+bool
+mg_copy_still_searches(mg_node *node)
+{
+	mg_branches *b = &node->branches;
+
+	if (!b->has_original || mg_node_superseded_by(node) != NULL)
+		return false;
+	MG_ASSERT(mg_branch_is_copy(b->own.id) && !mg_state_is_synced(node->state));
+	if (b->searches_until == 0)
+	{
+		b->searches_until = node->now_us + MG_COPY_SEARCH_US;
+		mg_node_shift(node, node->state, "this copy checks whether its original is running");
+	}
+	return node->now_us < b->searches_until;
+}
 
 bool
 mg_node_closes_copies(const mg_node *node)
@@ -543,8 +583,8 @@ mg_node_closes_copies(const mg_node *node)
 }
 
 /*
- * A primary peer outside the view of a synced node is on another branch.  A refusal does not name
- * that branch, so the parent stands for it, or else the initial one.
+ * A primary peer outside the current view is on another branch.  A refusal does not name that
+ * branch, so the parent stands for it, or else the initial one.
  */
 void
 mg_copy_on_refusal(mg_node *node, int peer)
@@ -553,7 +593,7 @@ mg_copy_on_refusal(mg_node *node, int peer)
 	notice		n = {.branch.id = mg_branch_outranks(own->parent, own->id) ? own->parent : 0};
 
 	if (peer < 0 || peer >= MG_PEERS_MAX || node->peers[peer].kind != MG_PEER_GONE ||
-		node->peers[peer].member != 0 || !mg_state_is_synced(node->state) ||
+		node->peers[peer].member != 0 || !may_contact_parent(node) ||
 		!mg_branch_is_copy(own->id))
 		return;
 	snprintf(n.address, sizeof(n.address), "%s", node->peers[peer].address);

@@ -406,6 +406,8 @@ typedef struct mg_branches
 	uint64_t	companions[MG_PEERS_MAX];	/* the processes in contact at the forced bootstrap ... */
 	int64_t		invites_until;	/* ... may follow it until then */
 	int64_t		held_until;		/* the node does not stand for election before that */
+	bool		has_original;	/* it is a copy, and knows an address of its original (core/copy.h) */
+	int64_t		searches_until;	/* it is not synced before that; 0: the search has not begun */
 	mg_other_branch superseded_by;	/* without an address: none */
 	mg_other_branch other;
 	int64_t		other_since_us;
@@ -1142,7 +1144,7 @@ extern void mg_join_tick(mg_node *node);
 extern void mg_on_bootstrap(mg_node *node, const mg_input *in);
 extern void mg_on_join(mg_node *node, const char *addresses, bool with_snapshot, bool ordered);
 extern bool mg_next_address(const mg_node *node, const char **addresses, char address[MG_ADDRESS_BYTES_MAX]);
-extern void mg_on_addresses(mg_node *node, const char *addresses);
+extern void mg_on_addresses(mg_node *node, const char *addresses, bool of_parent);
 extern void mg_on_kept(mg_node *node, const char *addresses, mg_seqno first, mg_seqno last);
 extern void mg_on_leave(mg_node *node);
 extern void mg_on_shutdown(mg_node *node, uint64_t delay_ms);

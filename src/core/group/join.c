@@ -13,6 +13,8 @@
 
 #include <stdio.h>
 
+#include "core/copy.h"
+
 /* Of the entry at `seqno`, which the data holds; 0: neither the log nor the saved state tell. */
 static uint64_t
 epoch_of_data(const mg_node *node, mg_seqno seqno)
@@ -251,7 +253,7 @@ mg_on_redirect(mg_node *node, mg_reader *r)
 
 	mg_read_text(r, address, sizeof(address));
 	if (!r->bad && kind == 1)
-		mg_on_addresses(node, address);
+		mg_on_addresses(node, address, false);
 }
 
 /* The owner gets it, and makes a new node with what it got. */
@@ -650,17 +652,14 @@ mg_on_bootstrap(mg_node *node, const mg_input *in)
 	mg_order_view(node, &view);
 }
 
-/*
- * Whoever has asked this node from there is known just long enough to be answered: that
- * does not make it one that was heard.
- */
-static bool
-is_known(const mg_node *node, const char *address)
+/* Returns MG_PEER_NONE also for a peer that is kept only until it has been answered. */
+static mg_peer_kind
+kind_of_peer_at(const mg_node *node, const char *address)
 {
-	for (int i = 0; i < node->n_peers; i++)
-		if (node->peers[i].kind != MG_PEER_NONE && node->peers[i].kind != MG_PEER_GONE && strcmp(node->peers[i].address, address) == 0)
-			return true;
-	return false;
+	for (const mg_peer *p = node->peers; p < node->peers + node->n_peers; p++)
+		if (p->kind != MG_PEER_NONE && p->kind != MG_PEER_GONE && strcmp(p->address, address) == 0)
+			return p->kind;
+	return MG_PEER_NONE;
 }
 
 /* Takes the next address of another node off the list.  False: there is none. */
@@ -688,7 +687,7 @@ static bool
 next_unknown(const mg_node *node, const char **addresses, char address[MG_ADDRESS_BYTES_MAX])
 {
 	while (mg_next_address(node, addresses, address))
-		if (!is_known(node, address))
+		if (kind_of_peer_at(node, address) == MG_PEER_NONE)
 			return true;
 	return false;
 }
@@ -707,14 +706,43 @@ add_seeds(mg_node *node, const char *addresses)
 }
 
 /*
+ * These addresses do not become seeds, which would delay an election.  One that is a seed already
+ * is contacted after the election, when the seeds have been removed.
+ */
+static void
+on_parent_addresses(mg_node *node, const char *addresses)
+{
+	char		address[MG_ADDRESS_BYTES_MAX];
+
+	for (int n = 0; n < MG_SEEDS_MAX / 2 && mg_next_address(node, &addresses, address);)
+	{
+		mg_peer_kind kind = kind_of_peer_at(node, address);
+
+		if (kind == MG_PEER_NONE || kind == MG_PEER_SEED)
+			mg_copy_note_parent(node);
+		if (kind == MG_PEER_NONE)
+		{
+			mg_copy_contact_parent(node, address);
+			n++;
+		}
+	}
+}
+
+/*
  * The next vote request goes there, too (ask_for_votes).  A member that gets it
  * learns this one's address, and asks there in its turn; one of a view that has
  * gone on without this node says so.
  */
 void
-mg_on_addresses(mg_node *node, const char *addresses)
+mg_on_addresses(mg_node *node, const char *addresses, bool of_parent)
 {
 	char		address[MG_ADDRESS_BYTES_MAX];
+
+	if (of_parent)
+	{
+		on_parent_addresses(node, addresses);
+		return;
+	}
 
 	/* One that had just come in may have lost the leader that took it in. */
 	if (node->self != 0 && (node->state == MG_STATE_NON_PRIMARY || node->state == MG_STATE_JOINED) && !mg_leader_is_there(node))

@@ -297,7 +297,12 @@ report_rank(const mg_branch *branch)
 {
 	mg_branch_name name = mg_branch_name_of(branch->id);
 
-	if (mg_branch_outranks(branch->id, branch->parent))
+	if (mg_branch_is_copy(branch->id) && mgrepl_condition_is_raised(MG_COND_OTHER_BRANCH))
+		ereport(NOTICE,
+				(errmsg("the new branch %s is closed, because the old cluster is running", name.text),
+				 errdetail("This node is a copy, and refuses clients."),
+				 errhint("See \"Which branch accepts writes\" in the manual.")));
+	else if (mg_branch_outranks(branch->id, branch->parent))
 		ereport(NOTICE,
 				(errmsg("the new branch %s closes the old cluster", name.text),
 				 errdetail("Former members refuse clients once they are in contact with this "

@@ -130,6 +130,11 @@ like(MgCluster::tool('', 'doctor', at('backup'))->{out}, qr/it is a copy.*join -
 	'... and doctor says how it can return');
 ok(await('b', $write, 't'), 'the original accepts writes');
 
+# A forced bootstrap opens the copy only if the original does not answer.
+like((try_sql('backup', 'SELECT mgrepl.bootstrap(force => true)', $write))[1],
+	qr/the old cluster is running.*not on the running branch/s,
+	'a copy that is forced beside its running original accepts no write');
+
 stop($_) for qw(b c backup);
 start('backup');
 await_condition('backup', 'other_branch');
