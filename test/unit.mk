@@ -17,7 +17,7 @@ UNIT_CFLAGS = $(filter-out -g,$(HOST_CFLAGS)) -Og $(UNIT_DEBUG) -pipe $(SAN_FLAG
 UNIT_LIBS = -lcmocka -lzmq -lsodium -lzstd -lpthread
 
 PURE_HEADERS = $(wildcard src/core/*.h src/core/*/*.h src/host/*.h src/host/*/*.h)
-UNIT_DIRS = test/unit test/unit/host
+UNIT_DIRS = test/unit test/unit/host test/unit/lock
 UNIT_PROGRAMS := $(patsubst %.c,build/unit/%,$(sort $(notdir $(wildcard $(UNIT_DIRS:%=%/test_*.c)))))
 vpath test_%.c $(UNIT_DIRS)
 SAN_OBJECTS := $(patsubst src/%.c,build/san/%.o,$(wildcard src/core/*.c src/core/*/*.c src/host/*.c src/host/*/*.c))

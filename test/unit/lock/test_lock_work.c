@@ -1,5 +1,5 @@
 /*
- * test/unit/test_lock_work.c - bounds the lock table's work by counting its steps.
+ * test/unit/lock/test_lock_work.c - bounds the lock table's work by counting its steps.
  *
  * Each scene runs with several numbers of waiters.  The bounds for an event do not depend on that
  * number, and no round may exceed ROUND_STEPS_MAX.

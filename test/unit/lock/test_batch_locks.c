@@ -1,5 +1,5 @@
 /*
- * test/unit/test_batch_locks.c - the size of a batch costs the leader nothing.
+ * test/unit/lock/test_batch_locks.c - the size of a batch costs the leader nothing.
  *
  * The simulator checks that batches exclude what they should.  These tests count work.
  */

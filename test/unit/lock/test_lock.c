@@ -1,6 +1,6 @@
 /*
- * test/unit/test_lock.c - the lock table's rules that the simulator cannot judge: fairness, probes,
- * local waits and malformed input.
+ * test/unit/lock/test_lock.c - the lock table's rules that the simulator cannot judge: fairness,
+ * probes, local waits and malformed input.
  */
 #include <setjmp.h>
 #include <stdarg.h>
