@@ -8,10 +8,7 @@
 
 #include "postgres.h"
 
-/*
- * Call before COMMIT or PREPARE, after all triggers have fired.  Raises ERROR 0A000.  Tables that
- * the transaction has created, truncated or rewritten are not checked.
- */
+/* Call before COMMIT or PREPARE, after all triggers have fired.  Raises ERROR 0A000. */
 extern void mgrepl_bypass_check(void);
 
 #endif							/* MGREPL_CAPTURE_BYPASS_H */

@@ -29,6 +29,7 @@
 #include "pg/util/run_as.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/message_kinds.h"
+#include "pg/writeset/write_counts.h"
 
 /* By this transaction, in the command `since` or a later one? */
 static bool
@@ -171,6 +172,7 @@ mgrepl_capture_contents(Relation rel, CommandId since)
 			capture_rows(rel, GetActiveSnapshot(), InvalidCommandId, false);
 			PopActiveSnapshot();
 			capture_end_of_rows();
+			mgrepl_write_counts_settle(RelationGetRelid(rel));
 		}
 	}
 	MG_END_RUN();

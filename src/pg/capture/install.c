@@ -44,6 +44,7 @@
 #include "pg/util/compat.h"
 #include "pg/util/extension.h"
 #include "pg/writeset/ready.h"
+#include "pg/writeset/write_counts.h"
 
 #define CAPTURE_SCHEMA			"mgrepl"
 #define CAPTURE_FUNCTION		"capture_row"
@@ -147,6 +148,9 @@ create_capture_trigger(Oid relid, Oid function)
 	ObjectAddressSet(referenced, ProcedureRelationId, function);
 	recordDependencyOn(&trigger, &referenced, DEPENDENCY_PARTITION_SEC);
 	CommandCounterIncrement();
+
+	/* The statement that has created the table sends the rows that it has written. */
+	mgrepl_write_counts_settle(relid);
 }
 
 /* To look takes no lock that stays or that a writer could meet: CREATE EXTENSION looks at all tables. */
@@ -415,7 +419,6 @@ makes_tables(Node *parsetree)
 	}
 }
 
-/* After any statement that may have made a table, on whichever node: from its first row it is captured. */
 /* The tables of information_schema get no trigger, so rows that are routed to one would stay here. */
 static void
 refuse_builtin_partition(Oid relid)
@@ -429,6 +432,7 @@ refuse_builtin_partition(Oid relid)
 				 errhint("Attach a copy of the table.")));
 }
 
+/* After any statement that may have made a table, on whichever node: from its first row it is captured. */
 void
 mgrepl_ddl_install_triggers(Node *parsetree)
 {

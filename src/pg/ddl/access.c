@@ -43,6 +43,7 @@
 #include "pg/ddl/local_changes.h"
 #include "pg/ddl/plan/named.h"
 #include "pg/ddl/plan/plan.h"
+#include "pg/ddl/plan/redefined.h"
 #include "pg/ddl/reconcile/changes.h"
 #include "pg/ddl/reconcile/digest.h"
 #include "pg/ddl/reconcile/inlined.h"
@@ -59,8 +60,10 @@
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/ddl_script.h"
 #include "pg/writeset/ready.h"
+#include "pg/writeset/write_counts.h"
 
 bool		mgrepl_ddl_expects_nothing = false;
+bool		mgrepl_ddl_maintains_here = false;
 
 /* Changes a catalog without a statement: other machines may have other collations. */
 static void
@@ -156,11 +159,12 @@ note_made(Oid class, Oid object)
 }
 
 /*
- * The new relation may be the one into which ALTER TABLE writes a table anew.  Only then does each node
- * compute the table's indexes for its rows (pg/ddl/reconcile/inlined.c).
+ * Call for each new internal relation, which may be the one into which a table is rewritten.  The
+ * table is locked by then.  VACUUM FULL and CLUSTER rebuild its indexes on this node only.  After
+ * ALTER TABLE, each node computes them for its own rows (pg/ddl/reconcile/inlined.c).
  */
 static void
-forget_if_rewritten(Oid made)
+before_rewrite(Oid made)
 {
 	Relation	rel = RelationIdGetRelation(made);	/* a new one is in no catalog that we see */
 	Oid			table;
@@ -169,7 +173,9 @@ forget_if_rewritten(Oid made)
 		return;
 	table = rel->rd_rel->relkind == RELKIND_RELATION ? rel->rd_rel->relrewrite : InvalidOid;
 	RelationClose(rel);
-	if (OidIsValid(table))
+	if (OidIsValid(table) && mgrepl_ddl_maintains_here)
+		mgrepl_ddl_refuse_outdated_indexes(table);
+	if (OidIsValid(table) && mgrepl_ddl_made != NULL)
 		mgrepl_ddl_forget_indexed(table);
 }
 
@@ -246,10 +252,13 @@ mgrepl_ddl_object_access(ObjectAccessType access, Oid class, Oid object, int sub
 		mgrepl_uncaptured_note(class, object, access == OAT_DROP);
 	if (access == OAT_POST_CREATE && mgrepl_ddl_made != NULL)
 		note_made(class, object);
-	if (access == OAT_POST_CREATE && mgrepl_ddl_made != NULL && class == RelationRelationId && subid == 0 && is_internal(access, arg))
-		forget_if_rewritten(object);
+	if (access == OAT_POST_CREATE && (mgrepl_ddl_made != NULL || mgrepl_ddl_maintains_here) &&
+		class == RelationRelationId && subid == 0 && is_internal(access, arg))
+		before_rewrite(object);
 	if (access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP || access == OAT_TRUNCATE)
 		mgrepl_local_object_access(access, class, object, subid, is_internal(access, arg));
+	if (access == OAT_TRUNCATE)
+		mgrepl_write_counts_note_truncation(object);
 	if (goes_beyond_plan(access, class, object))
 		mgrepl_ddl_raise_changed();
 	if (class == ProcedureRelationId && access == OAT_POST_CREATE)

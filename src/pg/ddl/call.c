@@ -54,6 +54,7 @@
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/maintain.h"
 #include "pg/conflict/make_way.h"
+#include "pg/ddl/access.h"
 #include "pg/ddl/call.h"
 #include "pg/ddl/concurrent/steps.h"
 #include "pg/ddl/constants.h"
@@ -157,9 +158,11 @@ call_maintenance(const DdlCall *call)
 {
 	ErrorContextCallback hint = {.previous = error_context_stack, .callback = hint_at_desync};
 	bool		keeps_invalid = mgrepl_ddl_is_replicated_here();
+	bool		outer_maintains = mgrepl_ddl_maintains_here;
 	CommandId	since = GetCurrentCommandId(false);
 
 	error_context_stack = &hint;
+	mgrepl_ddl_maintains_here = keeps_invalid;
 	if (keeps_invalid)
 		RegisterXactCallback(before_commit_of_maintenance, &since);
 	PG_TRY();
@@ -171,6 +174,7 @@ call_maintenance(const DdlCall *call)
 	PG_FINALLY();
 	{
 		UnregisterXactCallback(before_commit_of_maintenance, &since);
+		mgrepl_ddl_maintains_here = outer_maintains;
 		mgrepl_maintain_end();
 	}
 	PG_END_TRY();

@@ -13,6 +13,7 @@
 #include "storage/proc.h"
 #include "utils/syscache.h"
 
+#include "pg/ddl/plan/redefined.h"
 #include "pg/ddl/repack.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/ready.h"
@@ -52,6 +53,17 @@ is_prepared_here(void)
 			return true;
 	}
 	return false;
+}
+
+/* The name of each copy contains the OID of its original. */
+void
+mgrepl_repack_before_index(const IndexStmt *stmt)
+{
+	Oid			original;
+
+	if (stmt->idxname != NULL && sscanf(stmt->idxname, "index_%u", &original) == 1 &&
+		mgrepl_ddl_is_replicated_here() && is_prepared_here())
+		mgrepl_ddl_refuse_outdated_index(original);
 }
 
 void

@@ -10,6 +10,11 @@
 
 #include "postgres.h"
 
+#include "nodes/parsenodes.h"
+
+/* Call before CREATE INDEX.  Raises ERROR 0A000 for pg_repack's copy of an outdated index. */
+extern void mgrepl_repack_before_index(const IndexStmt *stmt);
+
 /* Call before any function is executed.  Raises ERROR 0A000 for a swap on the wrong node. */
 extern void mgrepl_repack_before_function(Oid function);
 

@@ -29,6 +29,7 @@
 #include "pg/submit/takeover.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/cost.h"
+#include "pg/writeset/write_counts.h"
 
 static void
 insert_row(Relation rel, TupleTableSlot *row, CommandId command, MgInsertOptions options,
@@ -79,8 +80,10 @@ complete_speculative(Relation rel, TupleTableSlot *row, uint32 token, bool succe
 {
 	mgrepl_heap.tuple_complete_speculative(rel, row, token, succeeded);
 	mgrepl_on_conflict_after_insert(row, succeeded);
-	if (!succeeded)
-		mgrepl_row_locks_after_conflict(row);
+	if (succeeded)
+		return;
+	mgrepl_write_counts_note_withdrawn(RelationGetRelid(rel));
+	mgrepl_row_locks_after_conflict(row);
 }
 
 static TM_Result

@@ -51,6 +51,7 @@
 #include "pg/ddl/reconcile/pending.h"
 #include "pg/ddl/reconcile/refilled.h"
 #include "pg/ddl/reconcile/reindex.h"
+#include "pg/ddl/repack.h"
 #include "pg/ddl/rolling.h"
 #include "pg/ddl/statements.h"
 #include "pg/followers/subscription.h"
@@ -352,6 +353,8 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	if (mgrepl_in_database() && mgrepl_subscription_run(&call, run_on_origin))
 		return;
 	call.pstmt = mgrepl_maintenance_wait(call.pstmt);
+	if (IsA(parsetree, IndexStmt))
+		mgrepl_repack_before_index((IndexStmt *) parsetree);
 	if (IsA(parsetree, ReindexStmt) && !mgrepl_ddl_later_step && mgrepl_in_database() &&
 		mgrepl_index_rebuild((ReindexStmt *) parsetree, IsInTransactionBlock(context == PROCESS_UTILITY_TOPLEVEL)))
 		return;

@@ -1,7 +1,7 @@
 /*
  * pg/writeset/write_counts.c - see write_counts.h.
  *
- * The first firing for a table in each subtransaction saves the table's counts in an undo list.
+ * The first change of a table's counts in each subtransaction saves them in an undo list.
  */
 #include "postgres.h"
 
@@ -20,7 +20,7 @@ typedef struct TableCounts
 {
 	Oid			relid;			/* hash key */
 	SubTransactionId subxact;	/* the last one that has saved these counts */
-	MgWriteCounts fired;
+	MgWriteCounts seen;
 } TableCounts;
 
 typedef struct Undo
@@ -36,7 +36,7 @@ static struct
 {
 	HTAB	   *tables;			/* of TableCounts; empty between transactions */
 	Undo	   *undo;			/* the newest; in TopTransactionContext */
-	int64		total;
+	int64		total;			/* firings of the trigger */
 }			counts;
 
 static TableCounts *
@@ -68,28 +68,88 @@ save_table(Oid relid)
 	return table;
 }
 
-void
-mgrepl_write_counts_note(Oid relid, TriggerEvent event)
+/* Returns the table's counts, which the current subtransaction may change. */
+static MgWriteCounts *
+counts_to_change(Oid relid)
 {
 	TableCounts *table = find_table(relid);
 
 	if (table == NULL || table->subxact != GetCurrentSubTransactionId())
 		table = save_table(relid);
+	return &table->seen;
+}
+
+void
+mgrepl_write_counts_note(Oid relid, TriggerEvent event)
+{
+	MgWriteCounts *seen = counts_to_change(relid);
+
 	if (TRIGGER_FIRED_BY_INSERT(event))
-		table->fired.inserted++;
+		seen->inserted++;
 	else if (TRIGGER_FIRED_BY_UPDATE(event))
-		table->fired.updated++;
+		seen->updated++;
 	else
-		table->fired.deleted++;
+		seen->deleted++;
 	counts.total++;
 }
 
+void
+mgrepl_write_counts_note_withdrawn(Oid relid)
+{
+	MgWriteCounts *seen;
+
+	if (!mgrepl_write_counts_covers(relid))
+		return;
+	seen = counts_to_change(relid);
+	seen->inserted++;
+	seen->deleted++;
+}
+
+void
+mgrepl_write_counts_note_truncation(Oid relid)
+{
+	if (find_table(relid) != NULL)
+		*counts_to_change(relid) = (MgWriteCounts) {0};
+}
+
+/* Returns PostgreSQL's entry for the deepest subtransaction that has written the table, or NULL. */
+static const PgStat_TableXactStatus *
+find_written(Oid relid)
+{
+	for (int level = GetCurrentTransactionNestLevel(); level >= 1; level--)
+		for (const PgStat_TableXactStatus *table = mgrepl_row_counts_first(level); table != NULL;
+			 table = table->next)
+			if (MgStatTableId(table->parent) == relid)
+				return table;
+	return NULL;
+}
+
+void
+mgrepl_write_counts_settle(Oid relid)
+{
+	const PgStat_TableXactStatus *written = find_written(relid);
+	MgWriteCounts *seen;
+
+	if (written == NULL || !mgrepl_write_counts_covers(relid))
+		return;
+	seen = counts_to_change(relid);
+	*seen = (MgWriteCounts) {0};
+
+	/* The counts of a subtransaction that has truncated the table will replace the outer ones. */
+	for (; written != NULL; written = written->truncdropped ? NULL : written->upper)
+	{
+		seen->inserted += written->tuples_inserted;
+		seen->updated += written->tuples_updated;
+		seen->deleted += written->tuples_deleted;
+	}
+}
+
 MgWriteCounts
-mgrepl_write_counts_fired(Oid relid)
+mgrepl_write_counts_seen(Oid relid)
 {
 	const TableCounts *table = find_table(relid);
 
-	return table != NULL ? table->fired : (MgWriteCounts) {0};
+	return table != NULL ? table->seen : (MgWriteCounts) {0};
 }
 
 bool

@@ -24,8 +24,17 @@ typedef struct MgWriteCounts
 /* Call whenever the capture trigger of a permanent table fires. */
 extern void mgrepl_write_counts_note(Oid relid, TriggerEvent event);
 
-/* Returns how often it has fired for this table, without subtransactions that were rolled back. */
-extern MgWriteCounts mgrepl_write_counts_fired(Oid relid);
+/* Call when INSERT ... ON CONFLICT removes its row after a lost race, which fires no trigger. */
+extern void mgrepl_write_counts_note_withdrawn(Oid relid);
+
+/* Call before TRUNCATE, after which PostgreSQL counts the table's rows from zero. */
+extern void mgrepl_write_counts_note_truncation(Oid relid);
+
+/* Call when none of the rows that were written to this table so far needs the trigger. */
+extern void mgrepl_write_counts_settle(Oid relid);
+
+/* Returns the writes that these calls account for, without those that were rolled back. */
+extern MgWriteCounts mgrepl_write_counts_seen(Oid relid);
 
 /* Returns true for an existing, ordinary, permanent table that is no catalog. */
 extern bool mgrepl_write_counts_covers(Oid relid);

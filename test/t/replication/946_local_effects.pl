@@ -160,6 +160,26 @@ for my $target ('TABLE s.tree', 'SCHEMA s', '(TABLESPACE pg_default) TABLE s.lea
 }
 is($c->try(2, 'REINDEX TABLE CONCURRENTLY s.leaf')->{err}, '', 'which ends the refusal');
 
+$c->sql(1, q{CREATE ROLE landlord; ALTER SCHEMA s OWNER TO landlord;
+	CREATE OR REPLACE FUNCTION inner_part(int) RETURNS int IMMUTABLE LANGUAGE plpgsql
+		AS 'BEGIN RETURN -$1; END'});
+my $outdated = qr/cannot rebuild index "leaf_outer_part_idx" on this node only/;
+my @rewrites = ('VACUUM FULL s.tree', 'CLUSTER s.leaf USING leaf_pkey',
+	'BEGIN; CLUSTER s.leaf; COMMIT', 'CLUSTER');
+$c->refuses(1, $_, '0A000', $outdated, "$_ is refused after a change") for @rewrites;
+my $as_landlord = sub { ($c->node(1)->psql('postgres', "SET ROLE landlord; $_[0]"))[2] };
+like($as_landlord->('REINDEX SCHEMA s'), $outdated, 'and REINDEX by the owner of the schema');
+like($as_landlord->('REINDEX TABLE s.tree'), qr/must be owner|permission denied/,
+	'who still may not name the table');
+$c->sql(2, 'SELECT mgrepl.desync(true)');
+$c->refuses(2, 'REINDEX TABLE s.leaf', '0A000', $outdated, 'and REINDEX on a desynced node');
+is($c->try(2, 'SET mgrepl.replicate = off; REINDEX TABLE s.leaf')->{err}, '', 'except as a repair');
+$c->sql(2, 'SELECT mgrepl.desync(false)');
+$c->wait_synced(2);
+$c->sql(1, 'REINDEX INDEX s.leaf_outer_part_idx');
+is($c->try(1, $_)->{err}, '', "$_ works after REINDEX INDEX") for @rewrites;
+is($as_landlord->('REINDEX SCHEMA s'), '', 'as does REINDEX by the owner of the schema');
+
 # ---- readers other than clients ----
 
 my $rows = 0;

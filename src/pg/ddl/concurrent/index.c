@@ -679,6 +679,15 @@ concerns(ReindexStmt *stmt, Form_pg_index form, List *named)
 	return stmt->kind == REINDEX_OBJECT_DATABASE;
 }
 
+/* The owner of a schema, database or partitioned table also rebuilds the indexes of other roles. */
+static bool
+reaches_other_owners(const ReindexStmt *stmt, Oid relid)
+{
+	Oid			table = stmt->kind == REINDEX_OBJECT_INDEX ? IndexGetRelation(relid, true) : relid;
+
+	return stmt->relation == NULL || (OidIsValid(table) && MgMayMaintain(table, GetUserId()));
+}
+
 /*
  * *left: tables with what a REINDEX CONCURRENTLY of this node has left behind.
  * *rebuilds: the statements for indexes whose definitions have changed.
@@ -710,6 +719,9 @@ half_built(ReindexStmt *stmt, Oid relid, List **left, List **rebuilds)
 			/* A valid one would take its place on this node alone.  Without CONCURRENTLY it stays invalid (pg/ddl/reconcile/reindex.c). */
 			if (mgrepl_ddl_reindexes_concurrently((Node *) stmt) && is_half_built(form))
 				aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_INDEX, get_rel_name(form->indexrelid));
+			if (is_local && get_rel_relkind(form->indexrelid) == RELKIND_INDEX &&
+				reaches_other_owners(stmt, relid))
+				mgrepl_ddl_refuse_outdated_index(form->indexrelid);
 			continue;
 		}
 		if (mgrepl_ddl_is_left_over(form->indexrelid))

@@ -7,8 +7,8 @@
  * functions a function calls, so it travels whether or not a change is known.
  *
  * The forms that take several transactions stay on their node.  If a definition is newer than an
- * index, they first rebuild that index on all nodes, or are refused if they must not block writers.
- * A node that an operator has desynced, or that is hindered, only warns.
+ * index, they first rebuild that index on all nodes.  Where they cannot, they are refused.  So are
+ * VACUUM FULL, CLUSTER and pg_repack, because the other nodes would keep the outdated entries.
  */
 #include "postgres.h"
 
@@ -341,29 +341,57 @@ is_redefined(Oid index)
 	return false;
 }
 
-char *
-mgrepl_ddl_reindex_everywhere(ReindexStmt *stmt, Oid index)
+/* Returns the qualified name of a valid, replicated index that is outdated, and otherwise NULL. */
+static char *
+name_if_outdated(Oid index)
 {
-	char	   *name = get_rel_persistence(index) == RELPERSISTENCE_PERMANENT && is_redefined(index) ?
+	return is_redefined(index) && get_rel_persistence(index) == RELPERSISTENCE_PERMANENT ?
 		name_if_valid(index) : NULL;
+}
 
-	if (name == NULL)
-		return NULL;
-	if (is_left_to_itself())
-	{
-		ereport(WARNING,
-				(errmsg("index \"%s\" is rebuilt on this node only", get_rel_name(index)),
-				 errdetail("A definition that the index depends on has changed since the index was built."),
-				 errhint("Run REINDEX INDEX again when this node is synced, to rebuild the index on all nodes.")));
-		return NULL;
-	}
-	if (mgrepl_ddl_reindexes_concurrently((Node *) stmt) || XactReadOnly)
+void
+mgrepl_ddl_refuse_outdated_index(Oid index)
+{
+	char	   *name = name_if_outdated(index);
+
+	if (name != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot rebuild index \"%s\" on this node only", get_rel_name(index)),
-				 errdetail("A definition that the index depends on has changed since the index was built, "
-						   "so other nodes would keep outdated entries."),
-				 errhint("Run REINDEX INDEX in a read-write transaction, or replace the index with "
-						 "CREATE INDEX CONCURRENTLY. Both take effect on all nodes.")));
-	return psprintf("REINDEX INDEX %s", name);
+				 errdetail("A definition that the index depends on has changed since the index was "
+						   "built, so other nodes would keep outdated entries."),
+				 is_left_to_itself() ?
+				 errhint("Run REINDEX INDEX %s on a synced node. If this node needs a repair "
+						 "first, SET mgrepl.replicate = off for the repair.", name) :
+				 errhint("First run REINDEX INDEX %s as its owner, or replace the index with "
+						 "CREATE INDEX CONCURRENTLY. Both take effect on all nodes.", name)));
+}
+
+void
+mgrepl_ddl_refuse_outdated_indexes(Oid table)
+{
+	ListCell   *lc;
+
+	if (table < FirstNormalObjectId)
+		return;
+	foreach(lc, rows_by(IndexRelationId, IndexIndrelidIndexId, Anum_pg_index_indrelid, table))
+	{
+		HeapTuple	row = lfirst(lc);
+
+		mgrepl_ddl_refuse_outdated_index(((Form_pg_index) GETSTRUCT(row))->indexrelid);
+	}
+}
+
+char *
+mgrepl_ddl_reindex_everywhere(ReindexStmt *stmt, Oid index)
+{
+	char	   *name;
+
+	if (mgrepl_ddl_reindexes_concurrently((Node *) stmt) || XactReadOnly || is_left_to_itself())
+	{
+		mgrepl_ddl_refuse_outdated_index(index);
+		return NULL;
+	}
+	name = name_if_outdated(index);
+	return name != NULL ? psprintf("REINDEX INDEX %s", name) : NULL;
 }

@@ -17,4 +17,11 @@ extern char *mgrepl_ddl_reindex_travels(ReindexStmt *stmt);
  */
 extern char *mgrepl_ddl_reindex_everywhere(ReindexStmt *stmt, Oid index);
 
+/*
+ * Call before an index, or all indexes of a table, are rebuilt on this node only.  Raises ERROR
+ * 0A000 for an index that is older than one of its definitions.
+ */
+extern void mgrepl_ddl_refuse_outdated_index(Oid index);
+extern void mgrepl_ddl_refuse_outdated_indexes(Oid table);
+
 #endif							/* MGREPL_DDL_PLAN_REDEFINED_H */
