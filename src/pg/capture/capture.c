@@ -58,6 +58,7 @@
 #include "pg/node/error.h"
 #include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
+#include "pg/node/upgrade.h"
 #include "pg/nontable/large_object.h"
 #include "pg/nontable/sequence_unlogged.h"
 #include "pg/util/acting.h"
@@ -435,6 +436,15 @@ is_kept(const MgSentColumn *column, TupleTableSlot *old, TupleTableSlot *new)
 	return !old->tts_isnull[at] && datumIsEqual(old->tts_values[at], new->tts_values[at], att->attbyval, att->attlen);
 }
 
+/* A value that finds a row is never sent compressed, so the caller excludes those. */
+static bool
+is_sent_compressed(const MgSentColumn *column, Datum value)
+{
+	return column->toastable &&
+		mgrepl_field_can_be_compressed(column->codec, value, column->uses_lz4) &&
+		mgrepl_upgrade_is_complete();
+}
+
 /*
  * A row: u16 number of columns, a field for each.  identity_only: what finds
  * the row, null for the others.  `unchanged`: the old row; values that are kept
@@ -459,6 +469,12 @@ put_row(const MgRelInfo *info, TupleTableSlot *row, bool identity_only, TupleTab
 			appendStringInfoCharMacro(out, MG_FIELD_NULL);
 		else if (unchanged != NULL && (!column->is_identity || info->n_identity == 0) && is_kept(column, unchanged, row))
 			appendStringInfoCharMacro(out, MG_FIELD_UNSENT);
+		else if (!(column->is_identity && (identity_only || unchanged != NULL)) &&
+				 is_sent_compressed(column, row->tts_values[at]))
+		{
+			mgrepl_open.has_compressed = true;
+			mgrepl_field_put_compressed(out, row->tts_values[at]);
+		}
 		else
 			mgrepl_field_put(column->codec, out, row->tts_values[at], false);
 	}

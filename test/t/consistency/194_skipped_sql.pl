@@ -145,6 +145,7 @@ UPDATE odd_key SET v = 1 WHERE c = 'xy';
 DELETE FROM keyless WHERE ctid = (SELECT max(ctid) FROM keyless WHERE n::text = '1.00');
 UPDATE keyless SET j = '[]' WHERE p::text = '(,)';
 UPDATE wide SET n = 1;
+INSERT INTO plain VALUES (90, repeat('compressed', 1000));
 UPDATE parted SET id = 2;
 INSERT INTO bare DEFAULT VALUES;
 SELECT lo_from_bytea(4711, decode(repeat('0030', 1500), 'hex'));

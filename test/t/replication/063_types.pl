@@ -49,6 +49,19 @@ $c->sql(1, 'DELETE FROM nan');
 $c->settle;
 is($c->sql(2, 'SELECT count(*) FROM nan'), 0, 'a row without a key that holds another NaN');
 
+# A compressed value is sent as it is stored, unless it has to find a row.
+$c->sql(1, 'CREATE TABLE packed (k text PRIMARY KEY, v text, j jsonb); CREATE TABLE keyless (v text)');
+my $sent = $c->status(1, 'replicated_bytes');
+$c->sql(1, q{INSERT INTO packed VALUES (repeat('k', 9000), repeat('v', 1000000), to_jsonb(repeat('j', 1000000)));
+UPDATE packed SET v = repeat('w', 1000000); INSERT INTO keyless VALUES (repeat('a', 9000)), (repeat('b', 9000))});
+cmp_ok($c->status(1, 'replicated_bytes') - $sent, '<', 100_000, 'compressed values stay small in a writeset');
+$c->settle;
+$c->sql(2, q{UPDATE packed SET k = k || 'x'; DELETE FROM keyless WHERE v < 'b'; UPDATE keyless SET v = v || 'c'});
+$c->settle;
+is($c->sql($_, q{SELECT k = repeat('k', 9000) || 'x', p.v = repeat('w', 1000000), j = to_jsonb(repeat('j', 1000000)),
+	l.v = repeat('b', 9000) || 'c', pg_column_compression(p.v) FROM packed p, keyless l}),
+	't|t|t|t|pglz', "node $_ has the compressed values") for $c->all;
+
 # An entry of an index has room on one node as on the other, however the session compresses.
 SKIP: {
 	skip 'PostgreSQL was built without LZ4', 3 if $c->sql(1, q{SELECT 'lz4' = ANY (enumvals) FROM pg_settings WHERE name = 'default_toast_compression'}) ne 't';

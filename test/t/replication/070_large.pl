@@ -298,6 +298,7 @@ if (my $gb = $ENV{MG_LARGE_GB})
 	$c->settle;
 	$c->alter_system($_, 'mgrepl.gcache_size' => '100GB') for $leader, $follower;
 	$c->node($other)->stop;
+	$c->sql($leader, 'ALTER TABLE big ALTER v SET STORAGE EXTERNAL');
 	$c->sql($leader, "INSERT INTO big SELECT g, repeat(md5(g::text), 210) FROM generate_series(1, $n) g");
 	$c->settle($leader, $follower);
 	$c->kill_node($leader);    # its log is read again

@@ -20,6 +20,7 @@ my $c = MgCluster->new(
 	conf  => "mgrepl.max_ws_size = '1MB'\n",
 	setup => q{
 CREATE TABLE t (id int PRIMARY KEY, v text);
+ALTER TABLE t ALTER v SET STORAGE EXTERNAL;
 INSERT INTO t SELECT g, 'v' FROM generate_series(1, 100) g;
 });
 my $round = 0;

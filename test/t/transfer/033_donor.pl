@@ -27,6 +27,7 @@ my $c = MgCluster->new(nodes => 2, conf => "mgrepl.gcache_size = 64MB\n",
 		2 => "allow_in_place_tablespaces = on\n" },
 	setup => q{
 CREATE TABLE t (id int PRIMARY KEY, v text);
+ALTER TABLE t ALTER v SET STORAGE EXTERNAL;
 INSERT INTO t SELECT g, repeat('x', 1000) FROM generate_series(1, 5000) g;
 CREATE ROLE plain LOGIN;
 CREATE ROLE copier LOGIN REPLICATION;

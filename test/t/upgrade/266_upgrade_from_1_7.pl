@@ -17,6 +17,7 @@ my $release = MgRelease->new('1.7');
 my $c = $release->cluster(mode => 'transparent', setup => $MgRoaming::tables . q{
 CREATE TABLE filler AS SELECT 1 AS id, '' AS pad;
 ALTER TABLE filler ADD PRIMARY KEY (id), ALTER pad SET STORAGE EXTERNAL;
+CREATE TABLE packed (v text);
 CREATE TABLE indexed AS SELECT 1 AS id;
 CREATE FUNCTION gate(id int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
 BEGIN
@@ -104,6 +105,15 @@ sub check_long_work
 	return;
 }
 
+# Returns the bytes that node 2 sends for a value of 1 MB that compresses well.
+sub bytes_of_long_value
+{
+	my $before = $c->status(2, 'replicated_bytes');
+
+	$c->sql(2, q{INSERT INTO packed VALUES (repeat('x', 1000000))});
+	return $c->status(2, 'replicated_bytes') - $before;
+}
+
 check_long_work('release 1.7', 1);
 
 $c->node(2)->stop('immediate');
@@ -117,6 +127,7 @@ for my $i (2, 3, 1)
 		$clients->stop($c->all);
 		check_long_work('beside release 1.7', 2);
 		is(renewed_entries(1), 2, 'release 1.7 has both entries');
+		cmp_ok(bytes_of_long_value(), '>', 1_000_000, 'release 1.7 gets no compressed value');
 		$c->kill_node(3);
 		$release->start($c, 3);
 		MgRelease::wait_for_all($c);
@@ -142,6 +153,8 @@ $shop->sql(1, 'ALTER EXTENSION mgrepl UPDATE');
 $clients->goes_on('the extension is updated');
 $clients->stop($c->all);
 
+MgCluster::wait_for('values to be sent compressed', sub { bytes_of_long_value() < 100_000 });
+is($c->sql($_, 'SELECT min(length(v)) FROM packed'), 1_000_000, "node $_ has the long values") for $c->all;
 is($c->sql($_, "SELECT count(*) FROM pg_indexes WHERE tablename = 'indexed'"),
 	2, "node $_ has both indexes") for $c->all;
 is($c->sql(1, 'SELECT count(*) FROM mgrepl.drift'), 0, 'the nodes agree');
