@@ -26,10 +26,17 @@
 StaticAssertDecl(MG_BATCH_SLOT_WAKE + MG_VERIFY_ROWS_MAX <= MG_BATCH_SLOT_ROWS,
 				 "a session that waits for room has woken the provider");
 
+/* The tags spare a search for a new row all reads of the ring, which would miss the CPU's cache. */
+typedef struct RecentSet
+{
+	uint32		ends[WAYS];		/* 1 + the position of a row, or 0 */
+	uint32		tags[WAYS];		/* tag_of() that row */
+} RecentSet;
+
 typedef struct Recent
 {
 	mg_batch_row rows[RECENT_ROWS];
-	uint32		sets[RECENT_SETS][WAYS];	/* 1 + the position of a row, or 0 */
+	RecentSet	sets[RECENT_SETS];
 } Recent;
 
 /* Consecutive rows of one subtransaction */
@@ -64,17 +71,23 @@ mgrepl_batch_rows_count(void)
 
 /* ---- the session's record ---- */
 
-static uint32 *
+static RecentSet *
 set_of(uint64 key)
 {
-	return batch.recent->sets[mg_key_get_hash(key) / 4 % RECENT_SETS];
+	return &batch.recent->sets[mg_key_get_hash(key) / 4 % RECENT_SETS];
+}
+
+static uint32
+tag_of(uint64 key)
+{
+	return (uint32) (key / 4 / RECENT_SETS);
 }
 
 bool
 mgrepl_batch_rows_find(MgBatchRow row, uint32 *position)
 {
 	uint64		name = mg_batch_row_name(mg_batch_row_make(row.key, row.mode));
-	const uint32 *set;
+	const RecentSet *set;
 	uint32		newest = 0;
 
 	if (batch.count == 0)
@@ -82,13 +95,16 @@ mgrepl_batch_rows_find(MgBatchRow row, uint32 *position)
 	set = set_of(row.key);
 	for (int way = 0; way < WAYS; way++)
 	{
+		uint32		end = set->ends[way];
 		mg_batch_row held;
 
-		if (set[way] <= Max(batch.first_recent, newest) || set[way] > batch.count)
+		if (set->tags[way] != tag_of(row.key))
 			continue;
-		held = batch.recent->rows[(set[way] - 1) % RECENT_ROWS];
+		if (end <= Max(batch.first_recent, newest) || end > batch.count)
+			continue;
+		held = batch.recent->rows[(end - 1) % RECENT_ROWS];
 		if (mg_batch_row_name(held) == name && mg_batch_row_mode(held) >= row.mode)
-			newest = set[way];
+			newest = end;
 	}
 	*position = newest - 1;
 	return newest != 0;
@@ -98,14 +114,20 @@ mgrepl_batch_rows_find(MgBatchRow row, uint32 *position)
 static void
 remember(MgBatchRow row)
 {
-	uint32	   *set = set_of(row.key);
+	RecentSet  *set = set_of(row.key);
 	int			victim = 0;
+	uint32		highest_age = 0;
 
-	for (int way = 1; way < WAYS && set[victim] <= batch.count; way++)
-		if (set[way] > batch.count || set[way] < set[victim])
-			victim = way;
+	for (int way = 0; way < WAYS; way++)
+	{
+		uint32		age = batch.count - set->ends[way]; /* wraps around if it has been cut */
+
+		victim = age > highest_age ? way : victim;
+		highest_age = Max(highest_age, age);
+	}
 	batch.recent->rows[batch.count % RECENT_ROWS] = mg_batch_row_make(row.key, row.mode);
-	set[victim] = ++batch.count;
+	set->tags[victim] = tag_of(row.key);
+	set->ends[victim] = ++batch.count;
 	if (batch.count - batch.first_recent > RECENT_ROWS)
 		batch.first_recent++;
 }
