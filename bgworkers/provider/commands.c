@@ -66,12 +66,8 @@ position_of_new_cluster(void)
 	StartTransactionCommand();
 	if (!mgrepl_position_read(&found))
 	{
-		mg_uuid		uuid;
+		mg_uuid		uuid = mgrepl_position_new_uuid();
 
-		if (mg_random_bytes(&uuid, sizeof(uuid)) != MG_OK)
-			elog(ERROR, "mgrepl: could not generate random numbers");
-		uuid.bytes[6] = (uuid.bytes[6] & 0x0f) | 0x40;	/* RFC 4122, version 4 */
-		uuid.bytes[8] = (uuid.bytes[8] & 0x3f) | 0x80;
 		mgrepl_upgrade_forget();
 		mgrepl_position_create(&uuid);
 		mgrepl_upgrade_check_extension();	/* sets the data format */

@@ -72,6 +72,7 @@
 #include "pg/capture/known_keys.h"
 #include "pg/capture/new_uuids.h"
 #include "pg/capture/relation.h"
+#include "pg/capture/wide_values.h"
 #include "pg/catalog/fingerprint.h"
 #include "pg/node/counters.h"
 #include "pg/nontable/sequence.h"
@@ -103,6 +104,7 @@ typedef struct MgKeyColumn
 	Oid			collation;
 	TypeCacheEntry *type;		/* lives as long as the backend */
 	bool		uses_icu;		/* see pg/capture/icu_keys.h */
+	MgWidth		width;			/* see pg/capture/wide_values.h */
 } MgKeyColumn;
 
 typedef struct MgIndexKey
@@ -309,7 +311,15 @@ describe_column(AttrNumber attnum, Oid typid, Oid collation)
 		column.type->hash_extended_proc != F_HASHTEXTEXTENDED)
 		column.form = column.type->hash_extended_proc == F_HASHBPCHAREXTENDED ? MG_HASH_TRIMMED : MG_HASH_NONE;
 	column.uses_icu = mgrepl_icu_keys_concern(typid, collation);
+	column.width = mgrepl_width_of_type(typid);
 	return column;
+}
+
+/* Returns true if two types of one hash operator family are hashed in the same way. */
+static bool
+are_hashed_alike(const MgKeyColumn *a, const MgKeyColumn *b)
+{
+	return a->form == b->form && mgrepl_widths_agree(a->width, b->width);
 }
 
 static uint64
@@ -328,12 +338,16 @@ enum_label_hash(Oid label)
 static inline uint64
 value_hash(const MgKeyColumn *column, Datum value)
 {
+	uint64		hash;
+
 	if (column->form == MG_HASH_LABEL)
 		return enum_label_hash(DatumGetObjectId(value));
 	if (column->form == MG_HASH_OMITTED)
 		return 0;
 	if (column->form == MG_HASH_BYTES)
 		return datum_image_hash(value, column->type->typbyval, column->type->typlen);
+	if (column->width == MG_WIDTH_WIDE && mgrepl_wide_value_hash(value, &hash))
+		return hash;
 	if (unlikely(column->uses_icu))
 		mgrepl_icu_keys_note();
 
@@ -550,7 +564,7 @@ foreign_columns(HeapTuple constraint, const MgIndexKey *referenced, MgKeyColumn 
 			return false;
 		typid = get_atttype(con->conrelid, conkey[j]);
 		columns[i] = describe_column(conkey[j], typid, target->collation);
-		if (columns[i].form != target->form)
+		if (!are_hashed_alike(&columns[i], target))
 			return false;
 		if (target->form == MG_HASH_LABEL)
 		{
@@ -1682,7 +1696,8 @@ mgrepl_keys_comparand(const MgLookupKey *key, int i, Oid opno, Oid collation, bo
 		return NULL;
 	value = palloc(sizeof(MgKeyColumn));
 	*value = describe_column(0, type, column->collation);
-	if (value->form != column->form || !is_hashed_as(column, family, column_is_left ? left : right) ||
+	if (!are_hashed_alike(value, column) ||
+		!is_hashed_as(column, family, column_is_left ? left : right) ||
 		!is_hashed_as(value, family, column_is_left ? right : left))
 		return NULL;
 	return value;

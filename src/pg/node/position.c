@@ -103,6 +103,29 @@ read_names(void)
 	return named;
 }
 
+/* The version of a cluster's UUID selects the hashes of its keys (decision 0168). */
+#define UUID_VERSION			8
+#define UUID_VERSION_BEFORE_2_0	4
+
+mg_uuid
+mgrepl_position_new_uuid(void)
+{
+	mg_uuid		uuid;
+
+	if (!pg_strong_random(&uuid, sizeof(uuid)))
+		elog(ERROR, "mgrepl: could not generate random numbers");
+	uuid.bytes[6] = (uuid.bytes[6] & 0x0f) | UUID_VERSION << 4;
+	uuid.bytes[8] = (uuid.bytes[8] & 0x3f) | 0x80;	/* the variant of RFC 9562 */
+	return uuid;
+}
+
+static void
+publish_cluster(const mg_uuid *uuid, RepOriginId origin)
+{
+	mgrepl_shared->predates_wide_hashes = uuid->bytes[6] >> 4 == UUID_VERSION_BEFORE_2_0;
+	pg_atomic_write_u32(&mgrepl_shared->origin_id, origin);
+}
+
 bool
 mgrepl_position_read(mg_gtid *gtid)
 {
@@ -118,7 +141,7 @@ mgrepl_position_read(mg_gtid *gtid)
 		return false;
 	gtid->uuid = named.uuid;
 	gtid->seqno = replorigin_get_progress(named.id, false);
-	pg_atomic_write_u32(&mgrepl_shared->origin_id, named.id);
+	publish_cluster(&named.uuid, named.id);
 	return true;
 }
 
@@ -250,7 +273,7 @@ mgrepl_position_create(const mg_uuid *uuid)
 
 	mg_uuid_format(uuid, text);
 	snprintf(name, sizeof(name), PREFIX "%s", text);
-	pg_atomic_write_u32(&mgrepl_shared->origin_id, replorigin_create(name));
+	publish_cluster(uuid, replorigin_create(name));
 	mgrepl_position_note_database();
 }
 

@@ -71,6 +71,9 @@ extern void mgrepl_position_note_differs(bool differs);
 /* The origin that says up to which transaction id the library has seen all commits (pg/node/unguarded.h). */
 #define MGREPL_GUARDED_ORIGIN "mgrepl_guarded"
 
+/* Returns a random UUID for a new cluster. */
+extern mg_uuid mgrepl_position_new_uuid(void);
+
 /* Makes the origins for a new cluster, in its database (commits with the caller's transaction). */
 extern void mgrepl_position_create(const mg_uuid *uuid);
 

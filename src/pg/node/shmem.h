@@ -439,6 +439,7 @@ typedef struct MgShared
 	pg_atomic_uint32 admission_changed; /* 1: the list of nodes that are let in was written anew (pg/admin/admission.h) [atomic] */
 	pg_atomic_uint32 encrypted;	/* 1: the provider uses the keys that are there [atomic; pg/admin/own_key.c sets it to 0 with a new one] */
 	pg_atomic_uint32 origin_id;		/* replication origin that carries the position, 0: none [atomic] */
+	bool		predates_wide_hashes;	/* a release before 2.0 made the UUID [set with origin_id] */
 	pg_atomic_uint32 guarded_origin;	/* replication origin that carries guarded_below, 0: not yet (pg/node/unguarded.h) [atomic] */
 	pg_atomic_uint64 guarded_below; /* a full transaction id that WAL has for that origin [atomic] */
 	pg_atomic_uint32 initialized;	/* 1: the provider has set the monitor since the server started [atomic] */

@@ -21,7 +21,9 @@ CREATE TABLE big (id int PRIMARY KEY, v int);
 INSERT INTO big SELECT generate_series(1, $rows), 0;
 CREATE TABLE t (id int PRIMARY KEY, code numeric UNIQUE, v int);
 INSERT INTO t SELECT i, i, 0 FROM generate_series(1, 20) i;
-CREATE TABLE child (id int PRIMARY KEY, t int REFERENCES t)});
+CREATE TABLE child (id int PRIMARY KEY, t int REFERENCES t);
+CREATE TABLE wide (id bigint PRIMARY KEY, at timestamp UNIQUE, parent int REFERENCES wide);
+INSERT INTO wide VALUES (-7)});
 my ($watcher, $batch, $neighbor, $other, $third) = map { $c->session($_) } 2, 2, 2, 3, 1;
 
 # Starts SQL.  Returns true when it waits for another transaction, or false if it ends first.
@@ -210,6 +212,22 @@ is(outcome($other->run("SELECT FROM big WHERE id = $rows FOR UPDATE NOWAIT")), '
 cmp_ok(mapped_files(), '>', 0, '... and are in files');
 roll_back($batch);
 ok(MgCluster::wait_for('the end of the files', sub { !mapped_files() }), '... which end with the batch');
+
+# ---- keys that PostgreSQL's own hash functions fold into the same 32 bits ----
+my $folded = q{i << 32 | i, timestamp '2000-01-01' + (i << 32 | i) * interval '1 microsecond'};
+must($batch, "BEGIN; INSERT INTO wide SELECT $folded FROM generate_series(1::bigint, 3000) i");
+must($other, q{BEGIN; SET LOCAL lock_timeout = '10s'});
+is(outcome($other->run("INSERT INTO wide SELECT $folded FROM (VALUES (0::bigint), (4000)) v(i)")),
+	'', 'a batch does not block other 64-bit values');
+roll_back($other, $batch);
+must($batch, "BEGIN; INSERT INTO wide SELECT $folded FROM generate_series(1::bigint, 3000) i");
+ok(start_waiting($other, 'INSERT INTO wide VALUES (3000::bigint << 32 | 3000)'), '... but its own');
+must($batch, 'ROLLBACK');
+$other->finish;
+must($batch, 'BEGIN; INSERT INTO wide VALUES (1, NULL, -7)');
+is(outcome($other->run('SELECT FROM wide WHERE id = -7 FOR UPDATE NOWAIT')),
+	'55P03', 'an integer still locks the equal bigint that it references');
+roll_back($batch);
 
 # ---- a new leader ----
 must($batch, 'RESET mgrepl.lock_memory; UPDATE big SET v = 0 WHERE id IN (20000, 25000)');

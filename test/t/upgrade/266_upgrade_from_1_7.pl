@@ -29,11 +29,12 @@ END $$;
 CREATE DATABASE shop;
 \c shop
 CREATE EXTENSION mgrepl;
-CREATE TABLE job (id serial PRIMARY KEY, item int UNIQUE)});
+CREATE TABLE job (id serial PRIMARY KEY, item bigint UNIQUE)});
 my $shop = $c->in('shop');
 is($c->status(1, 'version'), '1.7', 'the cluster runs release 1.7');
 
-my $enqueue = 'INSERT INTO job (item) VALUES (1) ON CONFLICT (item) DO NOTHING RETURNING item';
+# Both releases must give this value one name, although a new cluster hashes it differently.
+my $enqueue = 'INSERT INTO job (item) VALUES (5000000000) ON CONFLICT (item) DO NOTHING RETURNING 1';
 $shop->sql(1, $enqueue);
 $shop->sql(1, q{CREATE EXTENSION citext; CREATE TABLE note AS VALUES (1, 'a'::citext), (2, 'B');
 	CREATE FUNCTION f(int) RETURNS int IMMUTABLE RETURN $1 + 1});
