@@ -42,9 +42,9 @@ is(outcome($writer->run('BEGIN; UPDATE big SET v = v + 100 WHERE id = 10000; COM
 	'', 'a writer gets a row of the silent batch');
 is(outcome($rival->finish), '', 'another batch in the table commits');
 $c->resume($owner);
-is(outcome($batch->run('COMMIT')), '40001', 'the silent batch fails');
-$batch->run('ROLLBACK');
+$c->wait_sql($owner, 'SELECT sum(v) FROM big', 100_100);
 $c->wait_synced;
+is(outcome($batch->run('COMMIT')), '40001', 'the silent batch fails');
 is(must($writer, 'SELECT sum(v) FROM big'), 100_100, '... and has changed nothing');
 is(outcome($batch->run('UPDATE big SET v = 0')), '', 'its node runs further batches');
 $c->same_content('the nodes are equal');
