@@ -18,7 +18,7 @@ sub apply
 {
 	my ($pair) = @_;
 	my $batch   = one_of(qw(holder holder holder second both));
-	my @held    = map { @{ $_ // [] } } @$pair{qw(held later)};
+	my @held    = @{ $pair->{held} };
 	my @meeting = @{ $pair->{meeting} };
 
 	unshift @held, $ballast if $batch ne 'second';
@@ -27,7 +27,7 @@ sub apply
 		@meeting = @{ in_block(@meeting) } if $meeting[0] !~ /^BEGIN/;
 		splice @meeting, 1, 0, $ballast;
 	}
-	return (%parts, held => \@held, meeting => \@meeting, later => undef);
+	return (%parts, held => \@held, meeting => \@meeting);
 }
 
 1;
