@@ -162,6 +162,22 @@ sub lose_logs
 	return sub { $_->() for @reset };
 }
 
+# Node $i commits a change of a row that the others lack, and crashes before they try to apply it.
+sub crash_sole_copy
+{
+	my ($op, $i) = @_;
+	my @others = $op->others($i);
+
+	$op->sql($_, 'SET mgrepl.replicate = off; DELETE FROM cold WHERE id = 999') for @others;
+	my @continue = map { $op->suspend($_, $op->children($_, qr/mgrepl applier/)) } @others;
+	$op->sql($i, "SET mgrepl.mode = optimistic; $MgCluster::unconfirmed;"
+		  . 'UPDATE cold SET n = n + 1 WHERE id = 999');
+	$op->crash($i);
+	my $start = $op->keep_down($i);
+	$_->() for @continue;
+	return $start;
+}
+
 # The other nodes return to a snapshot of their disks, and continue without node $i.
 sub restore_others
 {

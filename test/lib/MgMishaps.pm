@@ -717,6 +717,9 @@ our %all = (
 	  { serving => 1, destroys => 1, raises => ['damaged'], cause => \&_leave_damaged },
 	local_change =>
 	  { serving => 1, destroys => 1, raises => ['inconsistent'], cause => \&_change_locally },
+	sole_copy_is_down => {
+		alone => 1, consents => qr/rebuild/, raises => ['vote_waits'],
+		cause => \&MgDisasters::crash_sole_copy },
 	wrapped_oids => { alone => 1, cause => \&MgPrivileges::grant_across_wraparound },
 	moved_data => { cause => _at_start(\&_move_data) },
 	moved_majority =>

@@ -58,7 +58,6 @@ my %raised = map { $_ => 1 } map { @{ $_->{raises} // [] } } values %MgMishaps::
 
 # Mishaps have no node groups, so the tests of groups must wait for those conditions.
 $raised{$_} = 1 for map { slurp_file($_) =~ /wait_condition[(]'(\w+)',\s1/gx } glob "$FindBin::Bin/../groups/*.pl";
-$raised{vote_waits} = 1;    # by the test of that vote, because its remedy loses a commit
 is(join(' ', grep { !$raised{$_} } $rows =~ /^[|] (\w+)/gm), '', 'each row has a mishap that raises it');
 
 $c->wait_sql($_, $listed, 'none') for $c->all;
