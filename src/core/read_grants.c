@@ -283,6 +283,19 @@ direct_holders(const mg_node *node)
 	return peers;
 }
 
+/*
+ * Must this process keep its grant, although that has expired?  No other node examines the leader's
+ * writesets, so its grant lasts until it reports the end of its lease or is no longer heard.
+ */
+static bool
+keeps_grant(const mg_node *node, uint64_t incarnation)
+{
+	int			i = mg_peer_of_incarnation(node, incarnation);
+
+	return i >= 0 && mg_clocks_peer_may_hold(&node->clocks, i, incarnation) &&
+		node->peers[i].member == node->leader && mg_member_is_heard(node, node->leader);
+}
+
 void
 mg_grants_round(mg_node *node)
 {
@@ -325,7 +338,7 @@ mg_grants_round(mg_node *node)
 		/* A holder in another segment confirms when it hears of a quorum. */
 		if (!g->same_segment && (node->ack_urgent != 0 || node->ack_lazy_us != 0))
 			node->ack_due = true;
-		if (node->now_us >= g->until_us && mg_clocks_keeps_grant(node, g->incarnation))
+		if (node->now_us >= g->until_us && keeps_grant(node, g->incarnation))
 			g->until_us = node->now_us + KEPT_GRANT_US;
 		if (g->starting_us == 0 && node->now_us >= g->until_us)
 		{

@@ -200,16 +200,6 @@ put_answer(mg_node *node, int i, mg_clock_peer *p)
 	}, 3, 0, 0);
 }
 
-bool
-mg_clocks_keeps_grant(const mg_node *node, uint64_t incarnation)
-{
-	int			i = mg_peer_of_incarnation(node, incarnation);
-	const mg_clock_peer *p = known_peer(node, i);
-
-	return p != NULL && p->may_hold && node->peers[i].member == node->leader &&
-		mg_member_is_heard(node, node->leader);
-}
-
 uint8_t
 mg_clocks_check_order(const mg_node *node, mg_member_id origin, uint8_t flags)
 {

@@ -67,6 +67,13 @@ typedef struct mg_clocks
 	mg_clock_peer peers[MG_PEERS_MAX];
 } mg_clocks;
 
+/* Has that process, which is peer "i", last reported that it may hold a lease? */
+static inline bool
+mg_clocks_peer_may_hold(const mg_clocks *clocks, int i, uint64_t incarnation)
+{
+	return clocks->peers[i].incarnation == incarnation && clocks->peers[i].may_hold;
+}
+
 /* Call before each request for a read index.  "lease" says whether it requests a lease too. */
 extern void mg_clocks_ask(mg_node *node, bool lease, bool can_wait);
 
@@ -75,12 +82,6 @@ extern void mg_clocks_on_question(mg_node *node, int i, mg_reader *r);
 extern void mg_clocks_on_answer(mg_node *node, int i, mg_reader *r);
 extern void mg_clocks_round(mg_node *node);
 extern bool mg_clocks_wants_tick(const mg_node *node);
-
-/*
- * Must this process keep its grant, although that has expired?  No other node examines the leader's
- * writesets, so its grant lasts until it reports the end of its lease or is no longer heard.
- */
-extern bool mg_clocks_keeps_grant(const mg_node *node, uint64_t incarnation);
 
 /* For the leader: returns the entry flags of a writeset that was submitted with these. */
 extern uint8_t mg_clocks_check_order(const mg_node *node, mg_member_id origin, uint8_t flags);

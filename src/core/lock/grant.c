@@ -92,6 +92,8 @@ can_grant(mg_lock_table *t, mg_lock *lock)
 		return wait_in(locker, &t->on_answer);
 	if (lock->object == NULL)
 	{
+		lock->held = lock->op.kind == MG_LOCK_ROW ?
+			mg_notice_reported_modes(t, locker, lock->op.key) : 0;
 		mg_lock_enqueue(t, lock);
 
 		/* The earlier waiters of a changed object go first. */

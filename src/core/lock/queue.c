@@ -169,9 +169,7 @@ mg_lock_enqueue(mg_lock_table *t, mg_lock *lock)
 	lock->object = mg_lock_object_enter(t, lock->op.kind, lock->op.key);
 	lock->since = ++t->clock;
 	if (!lock->granted)
-		lock->held = mg_locker_holding(t, lock->locker, lock->object).modes;
-	if (!lock->granted && lock->op.kind == MG_LOCK_ROW)
-		lock->held |= mg_notice_reported_modes(t, lock->locker, lock->op.key);
+		lock->held |= mg_locker_holding(t, lock->locker, lock->object).modes;
 	join_class(t, lock);
 	if (lock->granted || mg_lock_is_escalation(&lock->op))
 		note_change(t, lock);

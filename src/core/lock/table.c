@@ -322,22 +322,6 @@ mg_lock_continue_releases(mg_lock_table *t)
 
 /* ---- members ---- */
 
-bool
-mg_member_is_probed(mg_lock_table *t, int member, uint64_t since)
-{
-	mg_lock_member *m = &t->members[member];
-
-	MG_ASSERT(since != 0 && since <= t->clock);
-	if (!m->live || m->probed >= since)
-		return true;
-	if (m->probe_sent < since)
-	{
-		m->probe_sent = t->clock;
-		t->send(t->arg, member, &(mg_lock_op) {.type = MG_LOCK_PROBE,.tag = t->clock});
-	}
-	return false;
-}
-
 static void
 raise_floor(mg_lock_table *t, mg_seqno seqno)
 {

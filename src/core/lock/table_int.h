@@ -363,6 +363,26 @@ mg_lock_is_wanted(mg_lock_table *t, const mg_lock_object *object, int member, ui
 	return false;
 }
 
+/*
+ * Has the member passed on all that happened there before this moment of the table's clock?  If
+ * not, it gets a probe.
+ */
+static inline bool
+mg_member_is_probed(mg_lock_table *t, int member, uint64_t since)
+{
+	mg_lock_member *m = &t->members[member];
+
+	MG_ASSERT(since != 0 && since <= t->clock);
+	if (!m->live || m->probed >= since)
+		return true;
+	if (m->probe_sent < since)
+	{
+		m->probe_sent = t->clock;
+		t->send(t->arg, member, &(mg_lock_op) {.type = MG_LOCK_PROBE,.tag = t->clock});
+	}
+	return false;
+}
+
 /* ---- object.c ---- */
 extern void mg_lock_objects_init(mg_lock_table *t);
 
@@ -372,7 +392,10 @@ extern void mg_lock_object_remove(mg_lock_table *t, mg_lock_object *object);
 
 /* ---- queue.c ---- */
 
-/* These are the only ways to change an object.  They schedule the waiters that they can affect. */
+/*
+ * These are the only ways to change an object.  They schedule the waiters that they can affect.
+ * The first adds the modes that a waiter's locker holds on the object to the waiter's "held".
+ */
 extern void mg_lock_enqueue(mg_lock_table *t, mg_lock *lock);
 extern void mg_lock_dequeue(mg_lock_table *t, mg_lock *lock);
 extern void mg_lock_set_granted(mg_lock_table *t, mg_lock *lock);
@@ -414,9 +437,6 @@ extern void mg_locker_deny(mg_lock_table *t, mg_locker *locker, mg_lock_denial w
 
 /* Reduces the open request to the lock at this position, which gets the last tag. */
 extern void mg_locker_reduce_request(mg_lock_table *t, mg_locker *locker, uint32_t position);
-
-/* Has the member passed on all that happened there before this moment of the table's clock? */
-extern bool mg_member_is_probed(mg_lock_table *t, int member, uint64_t since);
 
 /* ---- choice.c ---- */
 
