@@ -60,6 +60,7 @@
 #include "pg/ddl/constants.h"
 #include "pg/ddl/contents.h"
 #include "pg/ddl/events.h"
+#include "pg/ddl/plan/added.h"
 #include "pg/ddl/plan/create_database.h"
 #include "pg/ddl/plan/databases.h"
 #include "pg/ddl/plan/owned_keys.h"

@@ -75,7 +75,7 @@
 #include "pg/ddl/concurrent/errand.h"
 #include "pg/ddl/concurrent/index.h"
 #include "pg/ddl/concurrent/step_driver.h"
-#include "pg/ddl/events.h"
+#include "pg/ddl/plan/added.h"
 #include "pg/ddl/plan/redefined.h"
 #include "pg/ddl/reconcile/digest.h"
 #include "pg/ddl/reconcile/inlined.h"
