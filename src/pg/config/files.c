@@ -69,6 +69,14 @@ mgrepl_config_put(List *config, const char *name, const char *value)
 	return replace(config, item);
 }
 
+void
+mgrepl_config_replace_at_start(const char *name, const char *value)
+{
+	GucSource	source = Max(mgrepl_config_definition(name)->source, PGC_S_FILE);
+
+	SetConfigOption(name, value, PGC_POSTMASTER, source);
+}
+
 /* ---- reading ---- */
 
 struct config_generic *

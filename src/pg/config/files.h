@@ -21,6 +21,12 @@ extern const List *mgrepl_config_command_line(void);
 /* The definition of a setting, in any letter case.  NULL if no loaded library defines it. */
 extern struct config_generic *mgrepl_config_definition(const char *name);
 
+/*
+ * For the postmaster: sets a defined setting with the priority of its present value, so this also
+ * replaces a server argument.
+ */
+extern void mgrepl_config_replace_at_start(const char *name, const char *value);
+
 /* NULL if the configuration does not have that setting */
 extern ConfigVariable *mgrepl_config_find(const List *config, const char *name);
 extern const char *mgrepl_config_value(const List *config, const char *name);

@@ -12,6 +12,7 @@
 #include "pg/node/unguarded.h"
 #include "pg/patch/process.h"
 #include "pg/patch/recovery.h"
+#include "pg/util/work_pool.h"
 #include "sst/isolated_file.h"
 
 /* The library name of the workers of subscriptions and of parallel queries */
@@ -65,7 +66,7 @@ mgrepl_isolation_register_worker(BackgroundWorker *worker, BackgroundWorkerHandl
 {
 	return (mgrepl_isolation_kind() == MG_ISOLATION_NONE ||
 			strcmp(worker->bgw_library_name, SERVER_LIBRARY) == 0 || may_run(worker)) &&
-		RegisterDynamicBackgroundWorker(worker, handle);
+		mgrepl_work_start_foreign(worker, handle);
 }
 
 void

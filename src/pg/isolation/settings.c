@@ -69,14 +69,12 @@ is_allowed(const char *name)
 		(mgrepl_isolation_kind() == MG_ISOLATION_IN_PLACE && matches(own_in_place, name));
 }
 
-/* Sets the value with the priority of the present one, so it also replaces a server argument. */
 static List *
 reset(List *auto_conf, const char *name, const char *value)
 {
 	if (mgrepl_isolation_has_chosen(name))
 		return auto_conf;
-	SetConfigOption(name, value, PGC_POSTMASTER,
-					Max(mgrepl_config_definition(name)->source, PGC_S_FILE));
+	mgrepl_config_replace_at_start(name, value);
 	return mgrepl_config_put(auto_conf, name, value);
 }
 

@@ -394,3 +394,9 @@ mgrepl_work_must_make_room(void)
 	SpinLockRelease(&pool->mutex);
 	return is_wanted;
 }
+
+bool
+mgrepl_work_start_foreign(BackgroundWorker *worker, BackgroundWorkerHandle **handle)
+{
+	return RegisterDynamicBackgroundWorker(worker, handle);
+}

@@ -103,4 +103,7 @@ extern void mgrepl_work_leave(void);
 /* After a refused request, returns true to the first worker of that kind that asks. */
 extern bool mgrepl_work_must_make_room(void);
 
+/* Passes on another library's request.  The pool neither counts nor stops that worker. */
+extern bool mgrepl_work_start_foreign(BackgroundWorker *worker, BackgroundWorkerHandle **handle);
+
 #endif							/* MGREPL_WORK_POOL_H */
