@@ -641,7 +641,10 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 	[MG_COND_VOTE_WAITS] = {
 		.code = "vote_waits",
 		.scope = MG_SCOPE_OF_CLUSTER,
-		.finding = "an inconsistency vote waits for an absent member",
+		.forbids = MG_SERVE_CURRENT_READS | MG_SERVE_WRITES | MG_SERVE_HOST_LISTS |
+			MG_SERVE_HEALTH | MG_SERVE_WORK,
+		.finding = "its inconsistency vote waits for an absent member",
+		.health_text = "its inconsistency vote waits for an absent member",
 		.consequence = "no member commits, because that node may have the only copy of a commit",
 		.clears = "when that node returns or loses its vote",
 		.remedy = "Start that node. If it is permanently lost, call mgrepl.remove_vote(), and the "
