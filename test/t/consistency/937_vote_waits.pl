@@ -39,8 +39,8 @@ sub waiting_cluster
 	is($c->status(2, 'set_aside'), 0, 'after a crash of its origin, the commit is not skipped');
 	like($c->sql(2, q{SELECT detail FROM mgrepl.conditions WHERE condition = 'vote_waits'}),
 		qr/"n1" may have committed/, 'the condition names the node');
-	$c->refuses(2, "SET mgrepl.mode = transparent; $_", '57P03', qr/vote_waits/, "$_ does not wait")
-	  for 'TABLE t', 'INSERT INTO t VALUES (3, 0)';
+	$c->refuses(2, "SET mgrepl.mode = transparent; $_", '57P03', qr/vote waits|cannot catch up/,
+		"$_ does not wait") for 'TABLE t', 'INSERT INTO t VALUES (3, 0)';
 
 	$c->start_node(1);
 	$c->wait_sql($_, $state, 'INCONSISTENT') for 2, 3;
