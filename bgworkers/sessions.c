@@ -11,6 +11,7 @@
 #include "bgworkers/worker.h"
 #include "bgworkers/workers.h"
 #include "pg/gather/sessions.h"
+#include "pg/gather/statistics.h"
 #include "pg/submit/wait.h"
 
 #define IDLE_MS		10000
@@ -21,6 +22,7 @@ static const struct
 	MgDirectKind kind;
 	MgCallServer server;
 }			servers[] = {
+	{MG_REQUEST_STATISTICS, mgrepl_statistics_accept},
 	{MG_REQUEST_SESSIONS, mgrepl_sessions_serve},
 	{MG_REQUEST_CANCEL, mgrepl_sessions_serve},
 	{MG_REQUEST_TERMINATE, mgrepl_sessions_serve},

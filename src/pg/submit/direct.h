@@ -110,7 +110,7 @@ typedef struct MgDirectCall
 	int64		expires_us;		/* 0: there was no reply yet */
 	MgDirectKind result;		/* NONE or PART after a timeout */
 	StringInfoData reply;
-	int64		deadline_us;	/* private to direct.c */
+	int64		deadline_us;	/* until when the reply was awaited */
 } MgDirectCall;
 
 /* Prepares a call for each other data member, and returns their number.  Needs status_lock. */

@@ -189,6 +189,7 @@ calls(undef, 'database_hash()', 'database_hash(true)', 'definitions()', 'large_o
 	"forget_local_changes('team.item')", 'backup_label()', "mark('point')", 'wait_for_seqno(1)',
 	'gcache_freeze()', 'gcache_unfreeze()', 'enable_commit_tokens()', 'commit_token()',
 	"set('work_mem', '5MB')", "reset('work_mem')", "forget_member('nobody')", 'resume()',
+	'on_all_nodes(NULL::pg_stat_user_indexes)',
 	'accept_log_loss()', 'reopen()', "cancel_backend('n2', 1)", "terminate_backend('n2', 1)");
 
 # These reach their checks, but have nothing to work on.
@@ -199,7 +200,8 @@ calls(qr/cluster/, "close_for_restore('00000000-0000-0000-0000-000000000001')");
 
 step('all views', '', run => sub {
 	my $views = $c->sql(1, q{SELECT format('TABLE %s;', oid::regclass) FROM pg_class
-		WHERE relnamespace = 'mgrepl'::regnamespace AND relkind = 'v'});
+		WHERE relnamespace = 'mgrepl'::regnamespace AND relkind = 'v'
+			AND relname NOT IN ('stat_statements', 'node_statements')});    # need pg_stat_statements
 	$c->main->sql(1, $views);
 });
 
