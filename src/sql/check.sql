@@ -90,3 +90,97 @@ AS $$
 $$;
 COMMENT ON FUNCTION mgrepl.check_difference(jsonb[]) IS
 'internal: up to 1,000 names whose values differ among these objects';
+
+-- Equal objects can have different texts in mgrepl.definitions(), for example after a join by dump.
+-- So for the objects whose texts differ, these functions apply the rule of replicated DDL.
+CREATE FUNCTION mgrepl.object_hash(catalog oid, object oid, subid integer) RETURNS text
+LANGUAGE C STABLE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_object_hash';
+COMMENT ON FUNCTION mgrepl.object_hash(oid, oid, integer) IS
+'internal: hash of the facts by which replicated DDL compares an object';
+
+CREATE FUNCTION mgrepl.local_indexes() RETURNS SETOF text
+LANGUAGE C STABLE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_local_indexes';
+COMMENT ON FUNCTION mgrepl.local_indexes() IS
+'internal: the indexes that were created or dropped on this node only';
+
+-- Each name is a class and a name of mgrepl.definitions().  Its value is "local" for a local index,
+-- and otherwise a hash.  That begins with "unique" for an index that restricts rows, which must
+-- never be local.  A name is omitted if the object is missing or of another class.
+--
+-- A local DROP INDEX is not recorded for the indexes of partitions.  So the result also has all
+-- local indexes, and "root of" each partition's index gives the name of its topmost parent.
+CREATE FUNCTION mgrepl.check_objects(names jsonb) RETURNS jsonb
+LANGUAGE sql STABLE PARALLEL UNSAFE
+SET search_path = pg_catalog, pg_temp
+SET datestyle = 'ISO, YMD'
+SET intervalstyle = 'iso_8601'
+SET timezone = 'UTC'
+SET extra_float_digits = 1
+SET bytea_output = 'hex'
+SET lc_monetary = 'C'
+SET quote_all_identifiers = off
+SET standard_conforming_strings = on
+AS $$
+    WITH wanted (name) AS (
+        SELECT jsonb_array_elements_text(names)
+    ), part (name, catalog, object, subid, extra) AS (
+        -- A TOAST table has no name that nodes share, so its parameters count as its table's.
+        SELECT CASE WHEN c.relkind IN ('i', 'I') THEN 'index ' ELSE 'table ' END || c.oid::regclass,
+            c.tableoid, c.oid, 0, (SELECT string_agg(k, ',' ORDER BY k COLLATE "C")
+                FROM pg_class t, unnest(t.reloptions) k WHERE t.oid = c.reltoastrelid)
+        FROM pg_class c
+        UNION ALL
+        SELECT format('column %s.%I', attrelid::regclass, attname), 'pg_class'::regclass, attrelid,
+            attnum, NULL
+        FROM pg_attribute WHERE attnum > 0 AND NOT attisdropped
+        UNION ALL
+        SELECT format('constraint %s.%I',
+                coalesce(nullif(conrelid, 0)::regclass::text, contypid::regtype::text), conname),
+            tableoid, oid, 0, NULL
+        FROM pg_constraint
+        UNION ALL
+        SELECT CASE WHEN rulename = '_RETURN' THEN 'table ' || ev_class::regclass
+            ELSE format('rule %s.%I', ev_class::regclass, rulename) END, tableoid, oid, 0, NULL
+        FROM pg_rewrite
+        UNION ALL
+        SELECT format('trigger %s.%I', tgrelid::regclass, tgname), tableoid, oid, 0, NULL
+        FROM pg_trigger
+        UNION ALL
+        SELECT format('policy %s.%I', polrelid::regclass, polname), tableoid, oid, 0, NULL
+        FROM pg_policy
+        UNION ALL
+        SELECT format('statistics %s.%I', stxnamespace::regnamespace, stxname), tableoid, oid, 0,
+            NULL
+        FROM pg_statistic_ext
+        UNION ALL
+        SELECT 'function ' || oid::regprocedure, tableoid, oid, 0, NULL FROM pg_proc
+        UNION ALL
+        SELECT 'type ' || oid::regtype, tableoid, oid, 0, NULL FROM pg_type
+        UNION ALL
+        SELECT format('publication member %I %s', p.pubname, m.prrelid::regclass), m.tableoid,
+            m.oid, 0, NULL
+        FROM pg_publication_rel m JOIN pg_publication p ON p.oid = m.prpubid
+    ), hashed (name, hash) AS (
+        SELECT p.name, string_agg(concat_ws(' ',
+                CASE WHEN i.indisunique OR i.indisexclusion THEN 'unique' END,
+                mgrepl.object_hash(p.catalog, p.object, p.subid), p.extra), ' ' ORDER BY p.catalog)
+        FROM part p JOIN wanted USING (name)
+            LEFT JOIN pg_index i ON p.catalog = 'pg_class'::regclass AND i.indexrelid = p.object
+        GROUP BY p.name
+    ), own (name) AS (
+        SELECT DISTINCT class || index
+        FROM mgrepl.local_indexes() index, unnest(ARRAY['index ', 'comment index ']) class
+    )
+    SELECT coalesce(jsonb_object_agg(name, value), '{}') FROM (
+        SELECT name, CASE WHEN o.name IS NULL OR h.hash LIKE 'unique%' THEN h.hash ELSE 'local' END
+        FROM hashed h FULL JOIN own o USING (name)
+        UNION ALL
+        SELECT 'root of ' || w.name, 'index ' || pg_partition_root(c.oid)
+        FROM pg_class c JOIN wanted w ON w.name = 'index ' || c.oid::regclass
+        WHERE c.relispartition
+    ) entry (name, value)
+$$;
+COMMENT ON FUNCTION mgrepl.check_objects(jsonb) IS
+'internal: how replicated DDL would compare these objects, for mgreplctl check';

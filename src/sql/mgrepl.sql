@@ -776,6 +776,7 @@ AS $$
             CASE p.provolatile WHEN 's' THEN 'STABLE' END, 'BEGIN RAISE ''this function needs the library of mgrepl''; END')
         END, ';' ORDER BY f.place)
     FROM unnest('{table_hash,acl_text,definitions,large_objects_hash,own_database_hash,check_rows,check_difference}'::name[]
+            || '{object_hash,local_indexes,check_objects}'::name[]
             || CASE WHEN for_repair THEN '{path_of,run_as_owner,repair_read,repair_remove,repair_add,repair_end}'::name[] END)
         WITH ORDINALITY AS f (name, place)
     JOIN pg_proc p ON p.proname = f.name AND p.pronamespace = 'mgrepl'::regnamespace

@@ -43,6 +43,7 @@ run_step()
 	machine=$(<"$1/machine") command=$(<"$1/command")
 	[ "$(<"$1/section")" != Upgrade ] || directory=/packages/next
 	[[ $command != *--token=-* ]] || command="echo '$(token_of "$machine")' | $command"
+	[[ $command != *[Pp]assword[:\']* ]] || command="printf 'secret\nsecret\n' | { $command; }"
 	[[ $command != *TOKEN_* ]] || command=${command/TOKEN_${machine^}/"$(sql_token_of "$machine")"}
 	while :; do
 		status=0

@@ -29,6 +29,7 @@
 #include <string.h>
 
 #include "cli/inspect/check_groups.h"
+#include "cli/maintenance/member.h"
 #include "core/address.h"
 
 #define NODES_MAX		CLI_CONNECTIONS_MAX
@@ -367,7 +368,9 @@ show(const char *table, const char *what, const PGresult *rows)
 		printf("  %s: %s\n", PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 1));
 }
 
-#define WRONG_NODE	"Compare the output of SELECT * FROM mgrepl.definitions() on each node. On the node that is wrong, run SELECT mgrepl.rebuild()."
+#define WRONG_NODE	"Compare the output of SELECT * FROM mgrepl.definitions() on each node. " \
+	"Undo or complete any change that was made on some nodes only; see mgrepl.local_changes. " \
+	"Otherwise, run SELECT mgrepl.rebuild() on the node that is wrong."
 
 /* With other columns all rows differ, and none can be copied.  False: it has said why. */
 static bool
@@ -703,7 +706,8 @@ connect_all(PGconn *first)
 		if (PQstatus(nodes[i].conn) != CONNECTION_OK)
 		{
 			say_trouble(nodes[i].name, nodes[i].conn);
-			cli_hint("Every node must be reachable at its mgrepl.sql_address, with the same user and password.");
+			if (!cli_member_hint_password(nodes[i].conn))
+				cli_hint("Every node must be reachable at its mgrepl.sql_address, with the same user and password.");
 			code = CLI_NO_SERVER;
 		}
 		else if (!cli_check_extension(nodes[i].conn))
@@ -859,33 +863,137 @@ check(const char *name, PGresult *tables, bool repairs, int code)
 #define HASHES_OF(definitions) "SELECT coalesce(jsonb_object_agg(name, hash), '{}') FROM (" \
 	"SELECT class || ' ' || name AS name, md5(string_agg(coalesce(definition, ''), ' ' ORDER BY definition COLLATE \"C\")) AS hash FROM " definitions \
 	" WHERE $2 OR class NOT IN ('role', 'membership', 'role setting', 'database') GROUP BY 1" \
-	" UNION ALL SELECT 'content of large objects', @large_objects_hash()) d WHERE $1::jsonb IS NULL OR $1::jsonb ? name"
+	" UNION ALL SELECT 'content of large objects', @large_objects_hash()) d" \
+	" WHERE ($1::jsonb IS NULL OR $1::jsonb ? name) AND name NOT IN (SELECT jsonb_array_elements_text($3))"
 
-/*
- * What else nodes have in common.  Nothing holds definitions still, so those count that differ
- * each time when all nodes are level.  Returns `code`, or what is worse.
- */
-static int
-check_definitions(int code)
+/* Asks for the hashes of the texts of these objects (NULL: all), except those in `accepted`. */
+static bool
+ask_for_definitions(const char *names, const char *accepted)
 {
 	const char *sql = HASHES_OF("@definitions()");
-	char	   *found = NULL;
-	PGresult   *objects = NULL;
-	bool		good = true;
+	const char *values[] = {names, database == MAIN_DATABASE ? "true" : "false", accepted};
 
 	for (int i = 1; i < n_nodes; i++)
 		if (PQserverVersion(nodes[i].conn) / 10000 != PQserverVersion(nodes[0].conn) / 10000)
 			sql = HASHES_OF(PORTABLE_DEFINITIONS);
+	return ask_all(own(sql), 3, values);
+}
+
+/*
+ * Returns the objects whose texts differ, as difference() does, except those in `accepted`.  Nothing
+ * holds definitions still, so those count that differ each time when all nodes are level.
+ */
+static char *
+find_definitions(const char *accepted)
+{
+	char	   *found = NULL;
+	bool		good = true;
+
 	was_cut = false;
 	for (int round = 0; good && (found == NULL || strcmp(found, "[]") != 0) && round < ROUNDS; round++)
 	{
-		const char *values[] = {found, database == MAIN_DATABASE ? "true" : "false"};
-
-		good = settle() && ask_all(own(sql), 2, values);
+		good = settle() && ask_for_definitions(found, accepted);
 		free(found);
 		found = good ? difference() : NULL;
 		good = found != NULL;
 	}
+	return found;
+}
+
+/*
+ * Of the answers of mgrepl.check_objects(): the objects that are equal on all nodes that have no
+ * local index of that name.  Each row has the name, the numbers of the nodes that have one, and the
+ * name in JSON.
+ */
+static PGresult *
+equal_objects(const char *names)
+{
+	return compare("SELECT k, string_agg(i::text, ' ' ORDER BY i) FILTER (WHERE v = 'local'), to_jsonb(k)"
+				   " FROM (SELECT k, i, coalesce(d ->> k, CASE WHEN d ->> max(d ->> ('root of ' || k))"
+				   " OVER (PARTITION BY k) = 'local' THEN 'local' ELSE '' END) AS v FROM unnest(ARRAY[",
+				   "]) WITH ORDINALITY AS u (d, i), jsonb_array_elements_text($%d) AS k) s GROUP BY k"
+				   " HAVING count(DISTINCT v) FILTER (WHERE v <> 'local') <= 1"
+				   " AND CASE WHEN bool_or(v = 'local') THEN NOT bool_or(starts_with(v, 'unique'))"
+				   " ELSE bool_and(v <> '') END ORDER BY k", names);
+}
+
+static void
+note_equal_object(const char *name, const char *local_nodes)
+{
+	char		names[CLI_TEXT_MAX] = "";
+	char	   *end;
+
+	for (; *local_nodes != '\0'; local_nodes = end)
+		(void) cli_append(names, sizeof(names), " %s", nodes[strtol(local_nodes, &end, 10) - 1].name);
+	if (names[0] != '\0')
+		cli_say("note: %s is recorded as a local change on%s", label(name), names);
+	else
+	{
+		/* That rule is lenient about expressions, so --quiet does not hide this. */
+		printf("note: the texts of %s differ, but replicated DDL treats them as equal\n", label(name));
+	}
+}
+
+/*
+ * Adds to *accepted those of the objects that are no difference, and prints a note for each.  Both
+ * lists are JSON arrays.  Returns their number, or -1 after an error.
+ */
+static int
+accept_equal_objects(const char *found, char **accepted)
+{
+	PGresult   *equal;
+	PQExpBuffer list;
+	int			n;
+
+	/* The SQL objects of release 1.7 lack the function. */
+	if (!ask_all(own("SELECT pg_catalog.to_regprocedure('@check_objects(jsonb)') IS NOT NULL"), 0, NULL))
+		return -1;
+	for (int i = 0; i < n_nodes; i++)
+		if (strcmp(answer_of(i), "t") != 0)
+			return 0;
+	if (!ask_all(own("SELECT @check_objects($1)"), 1, &found) || (equal = equal_objects(found)) == NULL)
+		return -1;
+	n = PQntuples(equal);
+	list = createPQExpBuffer();
+	appendBinaryPQExpBuffer(list, *accepted, strlen(*accepted) - strlen("]"));
+	for (int i = 0; i < n; i++)
+	{
+		note_equal_object(PQgetvalue(equal, i, 0), PQgetvalue(equal, i, 1));
+		appendPQExpBuffer(list, "%s%s", list->len > strlen("[") ? "," : "", PQgetvalue(equal, i, 2));
+	}
+	free(*accepted);
+	*accepted = psprintf("%s]", list->data);
+	destroyPQExpBuffer(list);
+	PQclear(equal);
+	return n;
+}
+
+/*
+ * What else nodes have in common.  Equal texts prove that objects are equal.  For the others, the
+ * rule of replicated DDL decides.  The search is repeated without the objects that it accepts,
+ * because they may have filled the list of differences.  Returns `code`, or what is worse.
+ */
+static int
+check_definitions(int code)
+{
+	char	   *accepted = pg_strdup("[]");
+	char	   *found = NULL;
+	PGresult   *objects = NULL;
+	int			n_accepted;
+	bool		good;
+
+	do
+	{
+		free(found);
+		found = find_definitions(accepted);
+		n_accepted = found != NULL && strcmp(found, "[]") != 0 ? accept_equal_objects(found, &accepted) : 0;
+	} while (n_accepted > 0);
+
+	/* The report needs the hashes of the texts, which the last question has replaced. */
+	if (n_accepted == 0 && found != NULL && strcmp(found, "[]") != 0 && !ask_for_definitions(found, accepted))
+		n_accepted = -1;
+	good = found != NULL && n_accepted == 0;
+	free(accepted);
 	if (good && was_cut && strcmp(found, "[]") == 0)
 	{
 		cli_error("%s: too many are being changed to complete the comparison", label("definitions"));

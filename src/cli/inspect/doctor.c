@@ -18,6 +18,7 @@
 
 #include "cli/inspect/group_status.h"
 #include "cli/inspect/plan.h"
+#include "cli/maintenance/member.h"
 #include "cli/supervisor.h"
 #include "core/address.h"
 
@@ -448,6 +449,11 @@ visit_members(PGconn *conn)
 		bool		self = PQgetvalue(members, i, 2)[0] == 't';
 		PGconn	   *session = self ? conn : connect_to_member(conn, PQgetvalue(members, i, 1));
 
+		if (PQstatus(session) != CONNECTION_OK && PQconnectionNeedsPassword(session))
+		{
+			cli_error("warning: could not log in to node \"%s\" without a password", PQgetvalue(members, i, 0));
+			(void) cli_member_hint_password(session);
+		}
 		try_donors_of(PQgetvalue(members, i, 0), session);
 		try_patches_of(PQgetvalue(members, i, 0), session);
 		note_closed_hba(PQgetvalue(members, i, 0), session);

@@ -6,8 +6,10 @@
 #include "cli/maintenance/member.h"
 
 #include <libpq-events.h>
+#include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define RECONNECT_MS	500
 
@@ -112,6 +114,19 @@ cli_node_connect(const cli_server *server, const cli_target *target)
 	return prepare(cli_server_connect(server, target), NULL);
 }
 
+bool
+cli_member_hint_password(const PGconn *conn)
+{
+	const struct passwd *account = getpwuid(geteuid());
+
+	if (PQstatus(conn) == CONNECTION_OK || !PQconnectionNeedsPassword(conn))
+		return false;
+	cli_hint("Add the line \"%s:%s:*:%s:PASSWORD\" to ~%s/.pgpass, which must have mode 0600. "
+			 "If the role has no password, set one with \\password in psql.", PQhost(conn),
+			 PQport(conn), PQuser(conn), account != NULL ? account->pw_name : "");
+	return true;
+}
+
 /* Like prepare(), for a connection attempt whose failure has not been reported. */
 static PGconn *
 accept_attempt(PGconn *conn, const char *name)
@@ -121,8 +136,9 @@ accept_attempt(PGconn *conn, const char *name)
 	if (PQstatus(conn) == CONNECTION_OK)
 		return prepare(conn, name);
 	cli_error("could not connect to node \"%s\": %.*s", name, (int) strcspn(error, "\n"), error);
-	cli_hint("Its server must run and admit user \"%s\" from this machine; see mgreplctl hba. "
-			 "Otherwise, run the command on the node's machine.", PQuser(conn));
+	if (!cli_member_hint_password(conn))
+		cli_hint("Its server must run and admit user \"%s\" from this machine; see mgreplctl hba. "
+				 "Otherwise, run the command on the node's machine.", PQuser(conn));
 	PQfinish(conn);
 	return NULL;
 }

@@ -31,6 +31,12 @@ extern int	cli_member_reach(PGconn *entry, const char *name, PGconn **conn);
 /* Connects to that node at a known address, with the options of any other connection. */
 extern PGconn *cli_member_open(PGconn *first, const char *host, const char *port, const char *name);
 
+/*
+ * If a connection has failed for lack of a password, prints how to provide one and returns true.
+ * The connection can be NULL.
+ */
+extern bool cli_member_hint_password(const PGconn *conn);
+
 /* Replaces *conn by a new session on the same node, as soon as its server accepts one. */
 extern bool cli_member_reconnect(PGconn **conn, int timeout_s);
 

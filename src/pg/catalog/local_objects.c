@@ -16,12 +16,14 @@
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_type.h"
 #include "commands/trigger.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "optimizer/optimizer.h"
 #include "rewrite/rewriteHandler.h"
 #include "storage/lmgr.h"
+#include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
@@ -37,6 +39,7 @@
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
+#include "pg/node/upgrade.h"
 #include "pg/patch/relation_locks.h"
 #include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
@@ -325,6 +328,27 @@ index_definition(Oid index)
 	return psprintf("%.*s%s", (int) (table - sql), sql, table + strlen("ONLY "));
 }
 
+static int
+compare_options(const void *a, const void *b)
+{
+	return strcmp(TextDatumGetCString(*(const Datum *) a), TextDatumGetCString(*(const Datum *) b));
+}
+
+/* The order of options has no meaning, but release 1.7 reports them unsorted. */
+static char *
+options_text(Datum options)
+{
+	Datum	   *items;
+	int			n;
+
+	deconstruct_array(DatumGetArrayTypeP(options), TEXTOID, -1, false, TYPALIGN_INT, &items, NULL,
+					  &n);
+	if (mgrepl_upgrade_is_complete())
+		qsort(items, n, sizeof(Datum), compare_options);
+	return OidOutputFunctionCall(F_ARRAY_OUT, PointerGetDatum(construct_array(items, n, TEXTOID, -1,
+																			 false, TYPALIGN_INT)));
+}
+
 static char *
 storage_parameters(Oid relid)
 {
@@ -337,8 +361,7 @@ storage_parameters(Oid relid)
 		return "";
 	toast = ((Form_pg_class) GETSTRUCT(tuple))->reltoastrelid;
 	options = SysCacheGetAttr(RELOID, tuple, Anum_pg_class_reloptions, &isnull);
-	return psprintf("%s%s", isnull ? "" : OidOutputFunctionCall(F_ARRAY_OUT, options),
-					storage_parameters(toast));
+	return psprintf("%s%s", isnull ? "" : options_text(options), storage_parameters(toast));
 }
 
 char *

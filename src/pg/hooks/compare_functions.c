@@ -11,6 +11,7 @@
 #include "utils/syscache.h"
 
 #include "pg/admin/compare_rows.h"
+#include "pg/catalog/compare_objects.h"
 #include "pg/hooks/compare_functions.h"
 #include "pg/util/extension.h"
 
@@ -36,6 +37,8 @@ static const Redirection redirections[] = {
 	{REGCLASSOID, INT4OID, JSONBOID, JSONBOID}},
 	{"repair_read", mgrepl_repair_read, TEXTOID, true, 2, {REGCLASSOID, JSONBOID}},
 	{"repair_remove", mgrepl_repair_remove, VOIDOID, false, 2, {REGCLASSOID, JSONBOID}},
+	{"object_hash", mgrepl_object_hash, TEXTOID, false, 3, {OIDOID, OIDOID, INT4OID}},
+	{"local_indexes", mgrepl_local_indexes, TEXTOID, true, 0},
 };
 
 /* The C code relies on the exact types. */

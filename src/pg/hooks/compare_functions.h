@@ -1,6 +1,6 @@
 /*
  * pg/hooks/compare_functions.h - runs the library's code for PL/pgSQL declarations of the functions
- * in pg/admin/compare_rows.h.
+ * in pg/admin/compare_rows.h and pg/catalog/compare_objects.h.
  *
  * These are the stubs that mgrepl.temporary_functions() writes for databases without the extension.
  * Only a superuser could declare a C function there.  Outdated SQL objects have such declarations

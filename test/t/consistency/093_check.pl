@@ -119,17 +119,17 @@ $r = check('nonsense', 'odd');
 is("$r->{exit} $r->{out}$r->{result}", "1 odd: the same\n1 compared, 0 differ\n1 not compared: nonsense\n", 'a table that is not there is an error, and keeps nobody from the next one');
 
 # ---- definitions ----
-alone(2, 'CREATE TABLE here_only (id int); CREATE INDEX hot_n ON hot (n)');
+alone(2, 'CREATE TABLE here_only (id int); CREATE INDEX hot_n ON hot (n); CREATE UNIQUE INDEX hot_id ON hot (id)');
 $c->sql(1, 'CREATE VIEW two AS SELECT 2');
 $c->settle;
 alone(3, 'DROP TABLE empty; CREATE OR REPLACE VIEW two AS SELECT 3');
 $r = check();
 is($r->{exit}, 6, 'definitions that differ are found') or diag("$r->{out}$r->{err}");
-like($r->{out}, qr/^definitions: \d+ objects differ; content on n1 n2 n3\n.*  index public\.hot_n: missing [0-9a-f]{8} missing\n.*  table public\.here_only: missing [0-9a-f]{8} missing\n  table public\.two: ([0-9a-f]{8}) \1 (?!\1)[0-9a-f]{8}\nbare: /s, '... and named')
+like($r->{out}, qr/^note: index hot_n is recorded as a local change on n2\ndefinitions: \d+ objects differ; content on n1 n2 n3\n.*  index public\.hot_id: missing [0-9a-f]{8} missing\n.*  table public\.here_only: missing [0-9a-f]{8} missing\n  table public\.two: ([0-9a-f]{8}) \1 (?!\1)[0-9a-f]{8}\nbare: /s, '... and named')
 	or diag("$r->{out}$r->{err}");
 like($r->{err}, qr/empty exists on 2 of 3 nodes only/, '... also a table that one node lacks');
 is($r->{result}, "5 compared, 2 differ: definitions, empty\n", '... in the last line, too');
-alone(2, 'DROP TABLE here_only; DROP INDEX hot_n');
+alone(2, 'DROP TABLE here_only; DROP INDEX hot_n, hot_id');
 alone(3, 'CREATE TABLE empty (id int PRIMARY KEY); CREATE OR REPLACE VIEW two AS SELECT 2');
 is(check()->{exit}, 0, '... and when they are put right, all is the same');
 
