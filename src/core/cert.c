@@ -910,7 +910,9 @@ mg_cert_list_reserved(const mg_cert *cert, mg_member_id except, mg_cert_reserved
 		if (r->origin.member == except)
 			continue;
 		for (uint32_t i = 0; i < r->n && n + i < max; i++)
-			to[n + i] = (mg_cert_reserved) {.key = r->keys[i].key,.seqno = r->seqno,.first = r->first};
+			to[n + i] = (mg_cert_reserved) {
+				.key = r->keys[i].key,.seqno = r->seqno,.first = r->first,.member = r->origin.member
+			};
 		n += r->n;
 	}
 	return n;

@@ -162,6 +162,7 @@ typedef struct mg_cert_reserved
 	mg_key		key;
 	mg_seqno	seqno;			/* of the reservation */
 	mg_seqno	first;			/* of the first one of the same transaction */
+	mg_member_id member;		/* on which that transaction runs */
 } mg_cert_reserved;
 
 extern size_t mg_cert_list_reserved(const mg_cert *cert, mg_member_id except, mg_cert_reserved *to, size_t max);

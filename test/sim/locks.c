@@ -53,6 +53,7 @@ typedef struct session
 	bool		chooses;		/* its open request is a choice ... */
 	mg_seqno	seen;			/* ... with this seqno */
 	int64_t		wants_us;		/* in a scene: since then it tries to get its lock; or 0 */
+	uint32_t	n_parties;		/* received so far, of the current explanation */
 	mg_lock_ops unsent;
 
 	/*
@@ -92,6 +93,7 @@ typedef struct witness
 
 struct sim_locks
 {
+	bool		explains;		/* in this run, waiters and victims ask for explanations */
 	lock_host	hosts[HOSTS_MAX];
 	struct
 	{
@@ -365,6 +367,14 @@ send_op(world *w, int host, session *s, mg_lock_op op)
 		return;
 	x->is_due = true;
 	host_wake(w, &w->hosts[host], between(w, 1, 100));
+}
+
+/* The answer is checked in take_explanation(). */
+static void
+ask_for_explanation(world *w, int host, session *s, uint64_t tag)
+{
+	if (w->locks->explains)
+		send_op(w, host, s, (mg_lock_op) {.type = MG_LOCK_EXPLAIN,.key = tag,.value = 1});
 }
 
 /* Removes the rows of the batch from the session's lock at "first" on. */
@@ -694,6 +704,7 @@ session_acts(world *w, int host, int k)
 	else if (s->n > s->n_granted)
 	{
 		send_op(w, host, s, (mg_lock_op) {.type = MG_LOCK_CHECK});
+		ask_for_explanation(w, host, s, s->locks[s->n - 1].tag);
 		pause_us = CHECK_US;
 	}
 	else if (holds_fenced(s) && !host_works(&w->hosts[host]))
@@ -759,6 +770,8 @@ end_session(world *w, lock_host *x)
 	mg_notice_filter_reset(x->filter);
 	x->n_holes = 0;
 	memset(x->strong_modes, 0, sizeof(x->strong_modes));
+	for (session *s = x->sessions; s < x->sessions + SESSIONS; s++)
+		s->n_parties = 0;
 	x->resets++;
 	guards_note_reset(w, (int) (x - w->locks->hosts), x->resets);
 	w->locks->reset_us = w->now;
@@ -913,6 +926,8 @@ take_answer(world *w, int host, const mg_lock_op *op)
 		w->sum.deadlocks += op->value == MG_LOCK_DEADLOCK;
 		w->sum.locks_busy += op->value == MG_LOCK_BUSY;
 		release_from(w, host, s, op->value == MG_LOCK_DEADLOCK ? 0 : s->n_granted);
+		if (op->value == MG_LOCK_DEADLOCK)
+			ask_for_explanation(w, host, s, op->tag);
 		return;
 	}
 	if (mg_lock_is_fenced(s->locks[s->n - 1].kind))
@@ -928,6 +943,25 @@ take_answer(world *w, int host, const mg_lock_op *op)
 	}
 	w->sum.locks_granted++;
 	take_grant(w, host, s, op->value);
+}
+
+/* The first party must be a lock that the session itself has requested. */
+static void
+take_explanation(world *w, int host, const mg_lock_op *op)
+{
+	session    *s = &w->locks->hosts[host].sessions[op->slot];
+	uint32_t	least = op->value == MG_LOCK_CAUSE_NONE ? 0 : 2;
+	bool		is_own = (uint32_t) op->value == mg_node_self(w->hosts[host].node);
+
+	if (op->type == MG_LOCK_PARTY)
+	{
+		if (s->n_parties++ == 0 && (!is_own || (op->flags & MG_LOCK_GRANTED) != 0))
+			sim_fail(w, "an explanation for %s begins with another lock", w->hosts[host].name);
+		return;
+	}
+	if (s->n_parties < least || s->n_parties > (least == 0 ? 0 : MG_LOCK_PARTIES_MAX))
+		sim_fail(w, "an explanation for %s has %u parties", w->hosts[host].name, s->n_parties);
+	s->n_parties = 0;
 }
 
 static void
@@ -953,6 +987,8 @@ locks_answer(world *w, sim_host *h, const void *bytes, size_t len)
 	while (mg_reader_left(&r) > 0 && mg_lock_op_decode(&r, &op))
 		if (op.type == MG_LOCK_GRANT || op.type == MG_LOCK_DENY)
 			take_answer(w, h->index, &op);
+		else if (op.type == MG_LOCK_PARTY || op.type == MG_LOCK_EXPLAINED)
+			take_explanation(w, h->index, &op);
 		else if (op.type == MG_LOCK_KEEP || op.type == MG_LOCK_RECALL || op.type == MG_LOCK_HOLE ||
 				 op.type == MG_LOCK_FILL)
 		{
@@ -1002,6 +1038,7 @@ locks_begin(world *w)
 	if (mg_mix64(w->seed ^ UINT64_C(0x6c6f636b73)) % 2 != 0 && !w->opt.locks)
 		return;
 	w->locks = mg_alloc(sizeof(struct sim_locks));
+	w->locks->explains = mg_mix64(w->seed ^ UINT64_C(0x776879)) % 4 == 0;
 	for (lock_host *x = w->locks->hosts; x < w->locks->hosts + HOSTS_MAX; x++)
 	{
 		x->keeper = mg_keeper_init(mg_alloc(mg_keeper_size(KEEPER_SETS)), KEEPER_SETS);

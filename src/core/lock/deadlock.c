@@ -117,7 +117,10 @@ mg_locker_resolve_cycle(mg_lock_table *t, mg_locker *suspect)
 	if (cycle.n > 0)
 	{
 		if (!wake_overtaker(t, &cycle))
+		{
+			mg_locker_note_deadlock(t, cycle.waits, cycle.n, MG_LOCK_CAUSE_CYCLE);
 			mg_locker_deny(t, suspect, MG_LOCK_DEADLOCK);
+		}
 	}
 	else
 	{

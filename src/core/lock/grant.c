@@ -49,6 +49,18 @@ wait_in(mg_locker *locker, mg_list *list)
 	return false;
 }
 
+static void
+deny_mutual_upgrade(mg_lock_table *t, const mg_lock *lock)
+{
+	const mg_lock *other = mg_lock_mutual_upgrade(t, lock);
+
+	if (other == NULL)
+		return;
+	mg_locker_note_deadlock(t, (mg_wait[]) {{lock->locker, false}, {other->locker, false}}, 2,
+							MG_LOCK_CAUSE_CYCLE);
+	mg_locker_deny(t, lock->locker, MG_LOCK_DEADLOCK);
+}
+
 /* Returns true if no lock blocks this one.  Otherwise its request is denied, or waits. */
 static bool
 is_unblocked(mg_lock_table *t, mg_lock *lock)
@@ -72,8 +84,8 @@ is_unblocked(mg_lock_table *t, mg_lock *lock)
 		mg_locker_deny(t, locker, MG_LOCK_BUSY);
 	else if (nowait)
 		mg_locker_park(locker, &t->on_answer);
-	else if (mg_lock_is_mutual_upgrade(t, lock))
-		mg_locker_deny(t, locker, MG_LOCK_DEADLOCK);
+	else
+		deny_mutual_upgrade(t, lock);
 	return false;
 }
 
@@ -213,31 +225,39 @@ resolve_cycles(mg_lock_table *t)
 static void
 list_lock(mg_lock_table *t, int to, const mg_lock *lock, uint64_t *n)
 {
-	mg_lock_op	entry = lock->op;
+	mg_lock_op	entry;
 
 	if (++*n > MG_LOCK_LIST_MAX)
 		return;
+	entry = mg_lock_describe(t, lock);
 	entry.type = MG_LOCK_ENTRY;
 	entry.tag = t->members[to].list_tag;
-	entry.value = lock->op.value << 32 | t->members[lock->locker->member].id;
-	entry.flags |= lock->granted ? MG_LOCK_GRANTED : 0;
-	if (entry.kind == MG_LOCK_BATCH)
-		entry.mode = (uint8_t) entry.prefix;
 	t->send(t->arg, to, &entry);
 }
 
-/* Granted row locks come last, because they can be too many.  Reported ones are in demand. */
+static bool
+is_unwanted_row(const mg_lock *lock)
+{
+	if (lock->op.kind != MG_LOCK_ROW)
+		return false;
+	for (const mg_lock *head = lock->object->classes; head != NULL; head = head->next_class)
+		if (!head->granted)
+			return false;
+	return true;
+}
+
+/* Rows that nobody awaits come last, because they can be too many.  Reported ones are in demand. */
 static void
-list_locks(mg_lock_table *t, int to, const mg_locker *locker, bool held_rows, uint64_t *n)
+list_locks(mg_lock_table *t, int to, const mg_locker *locker, bool unwanted, uint64_t *n)
 {
 	for (uint32_t i = 0; i < locker->n && locker->locks[i]->object != NULL; i++)
 	{
 		const mg_lock *lock = locker->locks[i];
 
-		if ((lock->granted && lock->op.kind == MG_LOCK_ROW) == held_rows)
+		if (is_unwanted_row(lock) == unwanted)
 			list_lock(t, to, lock, n);
 	}
-	for (const mg_lock *row = mg_notice_next_report(locker, NULL); row != NULL && !held_rows;
+	for (const mg_lock *row = mg_notice_next_report(locker, NULL); row != NULL && !unwanted;
 		 row = mg_notice_next_report(locker, row))
 		list_lock(t, to, row, n);
 }

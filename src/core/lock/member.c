@@ -250,7 +250,9 @@ take_from_leader(mg_node *node, mg_lock_op *op)
 		if (!mg_batches_take_notice(node, op))
 			return false;
 	}
-	else if (op->type < MG_LOCK_GRANT || op->type == MG_LOCK_RESET || op->type >= MG_LOCK_OPENED)
+	else if (op->type < MG_LOCK_GRANT || op->type == MG_LOCK_RESET ||
+			 (op->type >= MG_LOCK_OPENED && op->type != MG_LOCK_PARTY &&
+			  op->type != MG_LOCK_EXPLAINED))
 		return false;
 	if ((op->type != MG_LOCK_GRANT && op->type != MG_LOCK_DENY) || take_answer(&node->locks, op))
 		mg_lock_op_encode(&node->locks.to_owner, op);

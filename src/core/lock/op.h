@@ -16,6 +16,8 @@
 #define MG_LOCKS_MAX		(1u << 25)	/* of one member; its owner's budget is far below */
 #define MG_LOCKS_RESERVE	(1u << 13)	/* of these, not available for rows */
 #define MG_LOCK_LIST_MAX	10000
+#define MG_LOCK_PARTIES_EACH 9	/* holders, and as many waiters, in the answer to an EXPLAIN */
+#define MG_LOCK_PARTIES_MAX	(1 + 2 * MG_LOCK_PARTIES_EACH)
 #define MG_TABLE_STATES		1024
 #define MG_BATCH_ROWS_MAX	(1u << 31)	/* of one transaction */
 #define MG_VERIFY_ROWS_MAX	1024
@@ -80,6 +82,19 @@ typedef enum mg_lock_listing
 	MG_LIST_LOCKS = 0,
 	MG_LIST_WAITS
 } mg_lock_listing;
+
+/*
+ * The answer to an EXPLAIN, and its parties.  In a deadlock, the first party is the victim, and
+ * each waits for the next.  A party without a mode waits through the local locks of its node.
+ */
+typedef enum mg_lock_cause
+{
+	MG_LOCK_CAUSE_NONE = 0,		/* no session blocks the request, or it is unknown; no parties */
+	MG_LOCK_CAUSE_BLOCKED,		/* the blocked lock; then holders, and the front of the queue */
+	MG_LOCK_CAUSE_CYCLE,		/* the last party waits for the first */
+	MG_LOCK_CAUSE_LONG_CYCLE,	/* the last party waits for the first through omitted ones */
+	MG_LOCK_CAUSE_DDL			/* the last party leads to a wait for DDL that the first delays */
+} mg_lock_cause;
 
 typedef enum mg_lock_op_type
 {
@@ -148,6 +163,13 @@ typedef enum mg_lock_op_type
 	MG_LOCK_REPORT,				/* precedes NOTED: the slot's batch holds that row at position
 								 * "tag"; "value" is as in ACQUIRE */
 	MG_LOCK_CUT,				/* ends the slot's reported rows from position "tag" on */
+
+	/* Explanations (explain.c).  No member may run release 1.7. */
+	MG_LOCK_EXPLAIN,			/* toward the leader: what blocks the request whose last tag is
+								 * "key", or has made it a deadlock's victim?  If "value" is 0, the
+								 * holders and the queue of a blocked lock are not wanted */
+	MG_LOCK_PARTY,				/* a lock as in ENTRY, but with the "slot" and "tag" of EXPLAIN */
+	MG_LOCK_EXPLAINED,			/* follows the parties; "value" is an mg_lock_cause */
 	MG_LOCK_OP_COUNT
 } mg_lock_op_type;
 

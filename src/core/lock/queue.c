@@ -272,14 +272,14 @@ is_kept_out_by(const mg_lock *lock, const mg_lock *other)
 }
 
 /* PostgreSQL reports this at once to the later request, except for rows. */
-bool
-mg_lock_is_mutual_upgrade(mg_lock_table *t, const mg_lock *lock)
+const mg_lock *
+mg_lock_mutual_upgrade(mg_lock_table *t, const mg_lock *lock)
 {
 	if (lock->op.kind == MG_LOCK_ROW || lock->held == 0)
-		return false;
+		return NULL;
 	MG_FOR_EACH_CLASS(t, head, lock->object)
 		if (!head->granted && head->since < lock->since && (head->op.flags & MG_LOCK_NOWAIT) == 0 &&
 			is_kept_out_by(head, lock) && is_kept_out_by(lock, head))
-			return true;
-	return false;
+			return head;
+	return NULL;
 }

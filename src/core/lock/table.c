@@ -372,8 +372,13 @@ take_op(mg_lock_table *t, int member, const mg_lock_op *op)
 			return true;
 		case MG_LOCK_AWAITS_DDL:
 			locker = mg_locker_ddl_victim(t, locker);
-			if (locker != NULL)
-				mg_locker_deny(t, locker, MG_LOCK_DEADLOCK);
+			if (locker == NULL)
+				return true;
+			mg_locker_note_ddl_deadlock(t, locker);
+			mg_locker_deny(t, locker, MG_LOCK_DEADLOCK);
+			return true;
+		case MG_LOCK_EXPLAIN:
+			mg_locker_explain(t, locker, op);
 			return true;
 		case MG_LOCK_RETURN:
 			mg_keep_take_return(t, member, op);
@@ -547,6 +552,7 @@ mg_lock_table_free(mg_lock_table *t)
 			if (m->lockers[slot] != NULL)
 			{
 				mg_free((void *) m->lockers[slot]->locks);
+				mg_free(m->lockers[slot]->deadlock);
 				mg_free(m->lockers[slot]);
 			}
 		mg_free((void *) m->lockers);

@@ -20,6 +20,7 @@ typedef struct mg_lock mg_lock;
 typedef struct mg_locker mg_locker;
 typedef struct mg_hole mg_hole;
 typedef struct mg_notice mg_notice;
+typedef struct mg_explanation mg_explanation;
 
 _Static_assert(MG_LOCK_MEMBERS <= 32, "a set of members is a word");
 
@@ -103,6 +104,7 @@ struct mg_locker
 	uint64_t	request;		/* of the next lock; 0: that begins a new one */
 	mg_lock    *last_table;		/* the lock that has recorded its last row's strength, or NULL */
 	mg_list		reports;		/* the rows of its batch that are reported; not in "locks" */
+	mg_explanation *deadlock;	/* the last one of which it was the victim, or NULL */
 
 	/* Its unfinished release */
 	mg_lock_op	release;
@@ -425,8 +427,8 @@ extern bool mg_lock_passes_queue(mg_lock_table *t, const mg_lock *lock);
 /* A lock that keeps this one waiting, as a holder or ahead in the queue; or NULL */
 extern const mg_lock *mg_lock_blocker(mg_lock_table *t, const mg_lock *lock);
 
-/* Do this lock and an earlier waiter each want what the other holds on the same key? */
-extern bool mg_lock_is_mutual_upgrade(mg_lock_table *t, const mg_lock *lock);
+/* An earlier waiter such that each of the two wants what the other holds on the key; or NULL */
+extern const mg_lock *mg_lock_mutual_upgrade(mg_lock_table *t, const mg_lock *lock);
 
 /* ---- table.c ---- */
 
@@ -562,6 +564,19 @@ extern void mg_lock_find_cycles(mg_lock_table *t);
 
 /* Takes one step to end the cycles of a suspect, which stays a suspect if more may be needed. */
 extern void mg_locker_resolve_cycle(mg_lock_table *t, mg_locker *suspect);
+
+/* ---- explain.c ---- */
+
+/* Returns the fields of the lock's ENTRY or PARTY, except for the type and the tag. */
+extern mg_lock_op mg_lock_describe(const mg_lock_table *t, const mg_lock *lock);
+
+/* Answers an EXPLAIN. */
+extern void mg_locker_explain(mg_lock_table *t, mg_locker *locker, const mg_lock_op *question);
+
+/* These record a deadlock before its victim is denied.  In the first, the victim is waits[0]. */
+extern void mg_locker_note_deadlock(mg_lock_table *t, const mg_wait *waits, uint32_t n,
+									mg_lock_cause cause);
+extern void mg_locker_note_ddl_deadlock(mg_lock_table *t, mg_locker *victim);
 
 /* ---- strength.c ---- */
 
