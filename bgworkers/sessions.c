@@ -12,6 +12,7 @@
 #include "bgworkers/workers.h"
 #include "pg/gather/sessions.h"
 #include "pg/gather/statistics.h"
+#include "pg/lock/deadlock_report.h"
 #include "pg/submit/wait.h"
 
 #define IDLE_MS		10000
@@ -26,6 +27,7 @@ static const struct
 	{MG_REQUEST_SESSIONS, mgrepl_sessions_serve},
 	{MG_REQUEST_CANCEL, mgrepl_sessions_serve},
 	{MG_REQUEST_TERMINATE, mgrepl_sessions_serve},
+	{MG_REQUEST_STATEMENTS, mgrepl_deadlock_serve},
 };
 
 static void

@@ -436,6 +436,29 @@ answer_session(const mg_lock_op *op)
 }
 
 static void
+add_to_explanation(const mg_lock_op *op)
+{
+	MgLockSlot *slot;
+	MgLockExplanation *to;
+
+	if (op->slot >= (uint32) MaxBackends)
+		return;
+	slot = &mgrepl_lock_slots[op->slot];
+	to = &slot->explanation;
+	SpinLockAcquire(&slot->mutex);
+	if (op->tag == to->tag && op->type == MG_LOCK_EXPLAINED)
+	{
+		to->cause = (mg_lock_cause) op->value;
+		to->is_complete = true;
+	}
+	else if (op->tag == to->tag && to->n < MG_LOCK_PARTIES_MAX)
+		to->parties[to->n++] = *op;
+	SpinLockRelease(&slot->mutex);
+	if (op->type == MG_LOCK_EXPLAINED)
+		mgrepl_wake((int) op->slot);
+}
+
+static void
 add_to_list(const mg_lock_op *op)
 {
 	MgLockShared *shared = mgrepl_lock_shared;
@@ -475,6 +498,10 @@ carry_out(mg_lock_op *op)
 		case MG_LOCK_GRANT:
 		case MG_LOCK_DENY:
 			answer_session(op);
+			break;
+		case MG_LOCK_PARTY:
+		case MG_LOCK_EXPLAINED:
+			add_to_explanation(op);
 			break;
 		case MG_LOCK_KEEP:
 		case MG_LOCK_RECALL:

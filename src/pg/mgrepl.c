@@ -30,6 +30,7 @@
 #include "pg/config/follow.h"
 #include "pg/config/hba.h"
 #include "pg/conflict/bfabort.h"
+#include "pg/conflict/lock_status.h"
 #include "pg/ddl/constants.h"
 #include "pg/ddl/reconcile/inlined.h"
 #include "pg/followers/slot_functions.h"
@@ -179,6 +180,7 @@ _PG_init(void)
 	mgrepl_sequence_install();
 	mgrepl_new_uuids_install();
 	mgrepl_advisory_locks_install();
+	mgrepl_lock_status_install();
 	mgrepl_heap_hooks_install();
 	mgrepl_notify_install();
 	mgrepl_logical_message_install();

@@ -6,78 +6,24 @@
 #include "fmgr.h"
 #include "funcapi.h"
 #include "miscadmin.h"
-#include "catalog/pg_class.h"
-#include "access/heapam.h"
-#include "access/table.h"
-#include "access/tableam.h"
-#include "access/transam.h"
 #include "storage/lock.h"
 #include "utils/builtins.h"
-#include "utils/hsearch.h"
 #include "utils/tuplestore.h"
 
+#include "pg/conflict/lock_wait.h"
+#include "pg/conflict/table_hash.h"
 #include "pg/lock/lock_request.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/util/compat.h"
 #include "pg/util/recode.h"
 #include "pg/writeset/key_hash.h"
-#include "pg/writeset/tree_keys.h"
 
 enum
 {
 	COLUMN_NODE, COLUMN_PID, COLUMN_LOCKTYPE, COLUMN_RELATION, COLUMN_KEY, COLUMN_KEY2,
 	COLUMN_MODE, COLUMN_GRANTED, COLUMN_DATABASE, COLUMN_COUNT
 };
-
-typedef struct TableName
-{
-	uint64		hash;
-	Oid			relid;
-} TableName;
-
-/* Locks name a table by a hash, so all tables are hashed to find it. */
-static HTAB *
-hash_tables(void)
-{
-	HASHCTL		ctl = {.keysize = sizeof(uint64),.entrysize = sizeof(TableName),
-	.hcxt = CurrentMemoryContext};
-	HTAB	   *names = hash_create("mgrepl tables", 256, &ctl,
-									HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
-	Relation	classes = table_open(RelationRelationId, AccessShareLock);
-	TableScanDesc scan = table_beginscan_catalog(classes, 0, NULL);
-	HeapTuple	tuple;
-
-	while ((tuple = heap_getnext(scan, ForwardScanDirection)) != NULL)
-	{
-		const FormData_pg_class *class = (Form_pg_class) GETSTRUCT(tuple);
-		uint64		hash;
-
-		if (class->oid < FirstNormalObjectId || class->relkind == RELKIND_INDEX)
-			continue;
-		hash = mg_key_get_hash(mgrepl_ddl_table_key(class->oid));
-		((TableName *) hash_search(names, &hash, HASH_ENTER, NULL))->relid = class->oid;
-		hash = mg_key_get_hash(mgrepl_tree_writers_key(hash, MG_KEY_UPDATE));
-		((TableName *) hash_search(names, &hash, HASH_ENTER, NULL))->relid = class->oid;
-	}
-	table_endscan(scan);
-	table_close(classes, AccessShareLock);
-	return names;
-}
-
-/* Returns NULL for a former member. */
-static char *
-node_name(uint64 id)
-{
-	char		name[MG_NAME_BYTES_MAX] = "";
-
-	LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
-	for (uint32 i = 0; i < mgrepl_shared->n_members; i++)
-		if (mgrepl_shared->members[i].id == id)
-			strlcpy(name, mgrepl_shared->members[i].name, sizeof(name));
-	LWLockRelease(mgrepl_shared->status_lock);
-	return name[0] != '\0' ? pstrdup(name) : NULL;
-}
 
 static const char *
 mode_name(const mg_lock_op *lock)
@@ -98,11 +44,11 @@ database_of(const mg_lock_op *lock)
 }
 
 static void
-put_lock(const ReturnSetInfo *result, const mg_lock_op *lock, const TableName *table)
+put_lock(const ReturnSetInfo *result, const mg_lock_op *lock, Oid relid)
 {
 	Datum		values[COLUMN_COUNT] = {0};
 	bool		nulls[COLUMN_COUNT] = {0};
-	const char *node = node_name((uint32) lock->value);
+	const char *node = mgrepl_lock_node_name((uint32) lock->value);
 	uint32		number = database_of(lock);
 	const char *database = mgrepl_recode_database_name(mgrepl_database_by_number(number));
 	uint64		key = mg_lock_is_fenced(lock->kind) ? mgrepl_key_hash_in(number, lock->key) :
@@ -117,8 +63,8 @@ put_lock(const ReturnSetInfo *result, const mg_lock_op *lock, const TableName *t
 												  lock->kind == MG_LOCK_TABLE ? "relation" :
 												  lock->kind == MG_LOCK_BATCH ? "batch" :
 												  "advisory");
-	nulls[COLUMN_RELATION] = table == NULL;
-	values[COLUMN_RELATION] = ObjectIdGetDatum(table != NULL ? table->relid : InvalidOid);
+	nulls[COLUMN_RELATION] = !OidIsValid(relid);
+	values[COLUMN_RELATION] = ObjectIdGetDatum(relid);
 	nulls[COLUMN_KEY] = lock->kind == MG_LOCK_TABLE || lock->kind == MG_LOCK_BATCH;
 	values[COLUMN_KEY] = Int64GetDatum(is_pair ? (int32) (key >> 32) : (int64) key);
 	nulls[COLUMN_KEY2] = !is_pair;
@@ -157,9 +103,9 @@ mgrepl_lock_rows(PG_FUNCTION_ARGS)
 			database_of(lock) == mgrepl_database_number();
 
 		if (has_table && tables == NULL)
-			tables = hash_tables();
+			tables = mgrepl_table_hashes();
 		put_lock((ReturnSetInfo *) fcinfo->resultinfo, lock,
-				 has_table ? hash_search(tables, &lock->table, HASH_FIND, NULL) : NULL);
+				 has_table ? mgrepl_table_hashes_find(tables, lock->table) : InvalidOid);
 	}
 	if (omitted > 0)
 		ereport(NOTICE,
@@ -170,8 +116,8 @@ mgrepl_lock_rows(PG_FUNCTION_ARGS)
 static void
 put_wait(const ReturnSetInfo *result, const mg_lock_op *wait)
 {
-	const char *node = node_name((uint32) wait->value);
-	const char *blocker_node = node_name((uint32) wait->key);
+	const char *node = mgrepl_lock_node_name((uint32) wait->value);
+	const char *blocker_node = mgrepl_lock_node_name((uint32) wait->key);
 	Datum		values[4];
 	bool		nulls[4] = {0};
 

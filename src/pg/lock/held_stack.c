@@ -13,6 +13,7 @@
 #include "utils/memutils.h"
 
 #include "pg/lock/batch_rows.h"
+#include "pg/lock/deadlock_report.h"
 #include "pg/lock/held_stack.h"
 #include "pg/lock/lock_budget.h"
 
@@ -245,10 +246,7 @@ bool
 mgrepl_lock_check_result(MgLockResult result, mg_lock_kind kind)
 {
 	if (result == MG_LOCK_RESULT_DEADLOCK)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_DEADLOCK_DETECTED),
-				 errmsg("deadlock detected"),
-				 errdetail("The deadlock involves transactions on other nodes.")));
+		mgrepl_deadlock_report();
 	if (result == MG_LOCK_RESULT_FULL && kind != MG_LOCK_ROW)
 		ereport(ERROR,
 				(errcode(ERRCODE_OUT_OF_MEMORY),

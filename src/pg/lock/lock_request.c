@@ -11,6 +11,8 @@
 
 #include "host/os/clock.h"
 #include "pg/conflict/local_waits.h"
+#include "pg/conflict/lock_wait.h"
+#include "pg/conflict/lock_watch.h"
 #include "pg/conflict/prepared_advisory.h"
 #include "pg/conflict/readers.h"
 #include "pg/lock/lock_request.h"
@@ -19,6 +21,7 @@
 #include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
 #include "pg/node/slot.h"
+#include "pg/node/upgrade.h"
 #include "pg/patch/error_fields.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/wait.h"
@@ -42,6 +45,7 @@ const LOCALLOCKTAG *mgrepl_lock_provisional = NULL;
 static MgLockSlot *slot = NULL;
 static uint32 database = 0;		/* its number, for mgrepl.locks */
 static bool is_fenced = false;
+static uint64 deadlock_tag = 0; /* of the last request that was a victim */
 
 /* ---- the slot ---- */
 
@@ -85,6 +89,7 @@ static void
 release_at_exit(int code, Datum arg)
 {
 	slot->waits_since = 0;
+	mgrepl_lock_wait_hide();
 	release(1, MG_LOCK_SESSION, 0);
 	mgrepl_lock_fence_forget();
 }
@@ -134,7 +139,7 @@ sleep_for(long timeout_ms, int64 since_us)
 	int64		deadline_us = check_deadline(since_us);
 	int64		wake_us = mgrepl_deadline(timeout_ms);
 
-	mgrepl_wait_latch(Min(deadline_us, wake_us), MG_WAIT_LOCK, WAIT_FLAGS);
+	mgrepl_wait_latch(Min(deadline_us, wake_us), mgrepl_lock_wait_event(MG_WAIT_LOCK), WAIT_FLAGS);
 }
 
 void
@@ -449,7 +454,10 @@ start_timeout(Request *request)
 static bool
 wait_for_answer(Request *request)
 {
-	int64		check_us = mg_clock_monotonic_us() + DeadlockTimeout * INT64CONST(1000);
+	uint64		tag = request->locks[request->n - 1].tag;
+	MgLockWatch watch = {.request_tag = tag,.start_us = mg_clock_monotonic_us()};
+	int64		check_us = watch.start_us + DeadlockTimeout * INT64CONST(1000);
+	mg_lock_op	question;
 	mg_lock_op	answer;
 
 	for (;;)
@@ -464,11 +472,14 @@ wait_for_answer(Request *request)
 		/* After a restart, an answer may cover only the last pieces of the request. */
 		if (pg_atomic_read_u32(&mgrepl_lock_shared->restarts) != request->restarts)
 			return false;
-		if (answer.tag == request->locks[request->n - 1].tag)
+		if (answer.tag == tag)
 			break;
 		if (gives_up(request))
 			return false;
 		start_timeout(request);
+		if (request->since_us != 0 && request->locks[0].type != MG_LOCK_VERIFY &&
+			mgrepl_lock_watch(&watch, now_us, &question))
+			send_op(question);
 		if (now_us >= check_us)
 		{
 			ask_for_deadlock_check();
@@ -477,16 +488,19 @@ wait_for_answer(Request *request)
 		else
 			sleep_for(Min(CHECK_MS, (long) (check_us - now_us) / 1000 + 1), request->since_us);
 	}
+	mgrepl_lock_watch_end(&watch, answer.type == MG_LOCK_GRANT);
 	request->answer = answer;
 	if (answer.type == MG_LOCK_GRANT)
 		take_grant(request, &answer);
 	else if (answer.value == MG_LOCK_FULL)
 		request->result = MG_LOCK_RESULT_FULL;
-	else if (answer.value == MG_LOCK_YIELD)
+	else if (answer.value == MG_LOCK_YIELD || answer.value == MG_LOCK_BUSY)
 		request->result = MG_LOCK_RESULT_BUSY;
 	else
-		request->result = answer.value == MG_LOCK_BUSY ?
-			MG_LOCK_RESULT_BUSY : MG_LOCK_RESULT_DEADLOCK;
+	{
+		request->result = MG_LOCK_RESULT_DEADLOCK;
+		deadlock_tag = tag;
+	}
 	return true;
 }
 
@@ -550,6 +564,7 @@ static void
 end_wait(int64 start_us)
 {
 	mgrepl_readers_wait_end();
+	mgrepl_lock_wait_hide();
 	slot->waits_since = 0;
 	mgrepl_count(MG_COUNTER_TIME_LOCK_US, mg_clock_monotonic_us() - start_us);
 }
@@ -652,6 +667,19 @@ mgrepl_lock_choose(mg_lock_op *candidates, int n, uint64 seen, int *position)
 	*position = (int) request.answer.pid;
 	candidates[*position].tag = ops[n].tag;
 	return result;
+}
+
+bool
+mgrepl_lock_explain_deadlock(MgLockExplanation *to, int timeout_ms)
+{
+	int64		deadline_us = mgrepl_deadline(timeout_ms);
+
+	if (!mgrepl_upgrade_has_switched())
+		return false;
+	send_op(mgrepl_lock_question(deadlock_tag, true));
+	while (!mgrepl_lock_read_explanation(to) && !mgrepl_deadline_passed(deadline_us))
+		mgrepl_wait_latch(deadline_us, MG_WAIT_LOCK, 0);
+	return to->is_complete;
 }
 
 mg_lock_op

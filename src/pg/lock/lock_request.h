@@ -3,6 +3,7 @@
  *
  * A wait ends with a cancel, lock_timeout (55P03), or an error if this node stops accepting writes.
  * After deadlock_timeout, and again after each such period, the leader looks for a deadlock.
+ * A request that a session blocks is shown as a lock wait (pg/conflict/lock_watch.h).
  */
 #ifndef MGREPL_LOCK_REQUEST_H
 #define MGREPL_LOCK_REQUEST_H
@@ -12,6 +13,7 @@
 #include "storage/lock.h"
 
 #include "core/lock/op.h"
+#include "pg/node/lock_slots.h"
 
 #define MG_LOCK_REQUEST_MAX		1025	/* a table and 1,024 rows */
 #define MG_LOCK_CANDIDATES_MAX	128
@@ -43,6 +45,9 @@ extern MgLockResult mgrepl_lock_request(mg_lock_op *locks, int n);
  * *position to the granted candidate, which gets its tag, or to the last busy one.
  */
 extern MgLockResult mgrepl_lock_choose(mg_lock_op *candidates, int n, uint64 seen, int *position);
+
+/* After MG_LOCK_RESULT_DEADLOCK: asks the leader for the cycle.  Returns false if it cannot. */
+extern bool mgrepl_lock_explain_deadlock(MgLockExplanation *to, int timeout_ms);
 
 /*
  * These serve a session that has a batch lock.  The first sends an MG_LOCK_VERIFY and returns the

@@ -77,6 +77,8 @@ mgrepl_lock_slots_shmem_init(void)
 	for (int i = 0; i < MaxBackends; i++)
 	{
 		memset(&mgrepl_lock_slots[i], 0, offsetof(MgLockSlot, ops));
+		mgrepl_lock_slots[i].wait = (MgLockWait) {0};
+		mgrepl_lock_slots[i].explanation = (MgLockExplanation) {0};
 		pg_atomic_init_u64(&mgrepl_lock_slots[i].notifies_us, 0);
 		SpinLockInit(&mgrepl_lock_slots[i].mutex);
 	}

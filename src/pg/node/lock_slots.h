@@ -13,6 +13,7 @@
 
 #include "datatype/timestamp.h"
 #include "port/atomics.h"
+#include "storage/lock.h"
 #include "storage/spin.h"
 
 #include "core/lock/keeper.h"
@@ -22,6 +23,31 @@
 #define MG_LOCK_SLOT_PIECE		156 /* the most that a session appends at once; with so many in its
 									 * slot, it wakes the provider */
 #define MG_LOCK_SLOT_RESERVE	4	/* for RELEASE, which cannot wait */
+
+/* A wait for a session of another node, in PostgreSQL's terms (pg/conflict/lock_wait.h) */
+typedef struct MgLockWait
+{
+	TimestampTz since;			/* 0: the wait has ended */
+	int			procno;
+	int			pid;
+	int			leader_pid;		/* of its parallel query, or the same as "pid" */
+	LOCKTAG		tag;			/* a tuple's tag has no position */
+	LOCKMODE	mode;
+	uint64		table;			/* the hash by which the lock names its table, or 0 ... */
+	Oid			relid;			/* ... and that table, if it was found */
+	uint32		reserver;		/* the member whose reservation is awaited, or 0 ... */
+	uint64		reserved_at;	/* ... and MgSlot.reserved_at of its session */
+} MgLockWait;
+
+/* The leader's answer to an MG_LOCK_EXPLAIN */
+typedef struct MgLockExplanation
+{
+	uint64		tag;			/* of the session's last question */
+	bool		is_complete;
+	mg_lock_cause cause;
+	uint32		n;
+	mg_lock_op	parties[MG_LOCK_PARTIES_MAX];
+} MgLockExplanation;
 
 typedef struct MgLockSlot
 {
@@ -41,6 +67,10 @@ typedef struct MgLockSlot
 
 	uint32		n;
 	mg_lock_op	ops[MG_LOCK_SLOT_OPS];
+
+	/* Only a long wait uses these. */
+	MgLockWait	wait;
+	MgLockExplanation explanation;
 } MgLockSlot;
 
 /* From MG_LOCK_STRONG, for all tables with this index */

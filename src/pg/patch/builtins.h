@@ -17,7 +17,7 @@
 #include "postgres.h"
 #include "fmgr.h"
 
-#define MG_REPLACEMENTS_MAX	148		/* of all callers */
+#define MG_REPLACEMENTS_MAX	149		/* of all callers */
 
 typedef struct MgReplacement
 {

@@ -43,7 +43,8 @@ bool
 mgrepl_direct_is_for_worker(uint32 kind)
 {
 	return kind == MG_REQUEST_SESSIONS || kind == MG_REQUEST_CANCEL ||
-		kind == MG_REQUEST_TERMINATE || kind == MG_REQUEST_STATISTICS;
+		kind == MG_REQUEST_TERMINATE || kind == MG_REQUEST_STATISTICS ||
+		kind == MG_REQUEST_LOCK_WAITS || kind == MG_REQUEST_STATEMENTS;
 }
 
 bool

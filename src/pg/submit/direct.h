@@ -52,7 +52,9 @@ typedef enum MgDirectKind
 
 	MG_REQUEST_CHECK_START = 24,	/* the provider answers it (pg/start/check.h) */
 	MG_REQUEST_SAFE_SNAPSHOT = 25,	/* likewise, also for its own node (pg/lock/deferrable.h) */
-	MG_REQUEST_STATISTICS = 26	/* the worker accepts it (pg/gather/statistics.c) */
+	MG_REQUEST_STATISTICS = 26,	/* the worker accepts it (pg/gather/statistics.c) */
+	MG_REQUEST_LOCK_WAITS = 27,	/* the worker answers it (pg/gather/lock_waits.h) */
+	MG_REQUEST_STATEMENTS = 28	/* likewise (pg/lock/deadlock_report.h) */
 } MgDirectKind;
 
 /* Does the sessions worker serve requests of this kind? */

@@ -29,6 +29,7 @@
 #include "core/writeset.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/local_waits.h"
+#include "pg/conflict/lock_wait.h"
 #include "pg/conflict/readers.h"
 #include "pg/node/final_error.h"
 #include "pg/node/order.h"
@@ -153,6 +154,47 @@ show_no_wait(int code, Datum arg)
 {
 	pg_atomic_write_u64(&mgrepl_my_slot()->waits_reserved, 0);
 	mgrepl_readers_wait_end();
+	mgrepl_lock_wait_hide();
+}
+
+typedef struct ShownWait
+{
+	MgLockWait	wait;			/* all zeros until it is shown */
+	bool		has_logged;
+} ShownWait;
+
+/* Returns false if the reservation has ended, even if this node has yet to commit its end. */
+static bool
+is_held(uint64 seqno)
+{
+	MgReservations *r = &mgrepl_shared->reservations;
+	bool		held = false;
+
+	LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
+	for (uint32 i = 0; i < pg_atomic_read_u32(&r->n) && !held; i++)
+		held = r->list[i].by.seqno == seqno && r->list[i].until == 0;
+	LWLockRelease(mgrepl_shared->status_lock);
+	return held;
+}
+
+/* A wait for this node's appliers is no lock wait, because no session could end it. */
+static void
+show_wait(ShownWait *shown, const mg_cert_reserved *by, TimestampTz start, int64 waited_ms)
+{
+	if (waited_ms < Min(MG_LOCK_WAIT_SHOWN_MS, DeadlockTimeout) || !is_held(by->seqno))
+	{
+		mgrepl_lock_wait_hide();
+		return;
+	}
+	if (shown->wait.reserved_at != by->first)
+		shown->wait = mgrepl_lock_wait_of_reservation(by);
+	shown->wait.since = start;
+	mgrepl_lock_wait_show(&shown->wait);
+	if (log_lock_waits && !shown->has_logged && waited_ms >= DeadlockTimeout)
+	{
+		mgrepl_lock_wait_log_waiting(&shown->wait, NULL, 0);
+		shown->has_logged = true;
+	}
 }
 
 typedef enum Wait
@@ -170,9 +212,11 @@ wait_while_reserved(const mg_key *keys, uint32 n, uint64 seqno, bool are_places)
 	volatile uint64 awaited = 0;
 	mg_cert_reserved by;
 	volatile Wait how = WAIT_OVER;
+	ShownWait	shown;
 
 	if (!find_in_the_way(keys, n, seqno, &by))
 		return WAIT_NEEDLESS;
+	shown = (ShownWait) {0};
 	ConditionVariablePrepareToSleep(changed);
 	mgrepl_readers_wait_begin();
 	PG_ENSURE_ERROR_CLEANUP(show_no_wait, (Datum) 0);
@@ -180,11 +224,13 @@ wait_while_reserved(const mg_key *keys, uint32 n, uint64 seqno, bool are_places)
 		while (find_in_the_way(keys, n, seqno, &by))
 		{
 			int64		waited_ms = (GetCurrentTimestamp() - start) / 1000;
+			MgWait		event;
 
 			pg_atomic_write_u64(&mgrepl_my_slot()->waits_reserved, by.seqno);
 			if (!are_places && by.seqno != awaited && mgrepl_is_transparent() && mgrepl_reserved_await_holder != NULL)
 			{
 				awaited = by.seqno;
+				mgrepl_lock_wait_hide();
 				mgrepl_reserved_await_holder(by.key);
 				mgrepl_readers_wait_begin();
 				start = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), -waited_ms);
@@ -199,12 +245,16 @@ wait_while_reserved(const mg_key *keys, uint32 n, uint64 seqno, bool are_places)
 				how = WAIT_PASSED;
 				break;
 			}
-			(void) ConditionVariableTimedSleep(changed, LOOK_MS, MgWaitEvent(RESERVED));
+			show_wait(&shown, &by, start, waited_ms);
+			event = mgrepl_lock_wait_event(MG_WAIT_RESERVED);
+			(void) ConditionVariableTimedSleep(changed, LOOK_MS, mgrepl_wait_events[event]);
 		}
 	}
 	PG_END_ENSURE_ERROR_CLEANUP(show_no_wait, (Datum) 0);
 	show_no_wait(0, (Datum) 0);
 	ConditionVariableCancelSleep();
+	if (shown.has_logged)
+		mgrepl_lock_wait_log_acquired(&shown.wait);
 	return how;
 }
 

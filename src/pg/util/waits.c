@@ -12,7 +12,15 @@
 #include "pg/util/compat.h"
 #include "pg/util/waits.h"
 
-uint32		mgrepl_wait_events[MG_WAIT_COUNT];
+/* PostgreSQL reads an event's class from the top 8 bits, and its name from the low 16. */
+#define CLUSTER_LOCK	(PG_WAIT_LOCK | 0x00800000U)
+
+uint32		mgrepl_wait_events[MG_WAIT_COUNT] = {
+	[MG_WAIT_LOCK_ADVISORY] = CLUSTER_LOCK | LOCKTAG_ADVISORY,
+	[MG_WAIT_LOCK_OBJECT] = CLUSTER_LOCK | LOCKTAG_OBJECT,
+	[MG_WAIT_LOCK_RELATION] = CLUSTER_LOCK | LOCKTAG_RELATION,
+	[MG_WAIT_LOCK_TUPLE] = CLUSTER_LOCK | LOCKTAG_TUPLE,
+};
 
 static const char *const names[MG_WAIT_COUNT] = {
 	[MG_WAIT_ANSWER] = "MgreplAnswer",
@@ -33,7 +41,8 @@ void
 mgrepl_waits_init(void)
 {
 	for (int i = 0; i < MG_WAIT_COUNT; i++)
-		mgrepl_wait_events[i] = MgNewWaitEvent(names[i]);
+		if (names[i] != NULL)
+			mgrepl_wait_events[i] = MgNewWaitEvent(names[i]);
 }
 
 void
@@ -50,5 +59,7 @@ mgrepl_wait_class(const PGPROC *proc)
 {
 	uint32		event = *(const volatile uint32 *) &proc->wait_event_info;
 
+	if ((event & 0xFFFF0000U) == CLUSTER_LOCK)
+		return PG_WAIT_EXTENSION;
 	return MgIsBufferLockWait(event) ? PG_WAIT_LWLOCK : event & 0xFF000000U;
 }

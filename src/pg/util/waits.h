@@ -25,6 +25,12 @@ typedef enum MgWait
 	MG_WAIT_SESSION,
 	MG_WAIT_TRANSFER,
 	MG_WAIT_TURN,
+
+	/* Waits for a session of another node, which have PostgreSQL's type Lock and its names */
+	MG_WAIT_LOCK_ADVISORY,
+	MG_WAIT_LOCK_OBJECT,
+	MG_WAIT_LOCK_RELATION,
+	MG_WAIT_LOCK_TUPLE,
 	MG_WAIT_COUNT
 } MgWait;
 
@@ -44,7 +50,8 @@ extern void mgrepl_sleep(long timeout_ms, MgWait event);
 
 /*
  * Returns the class of the process's wait event, such as PG_WAIT_EXTENSION, or 0 if it does not
- * wait.  A buffer's content lock counts as PG_WAIT_LWLOCK in all versions.
+ * wait.  A buffer's content lock counts as PG_WAIT_LWLOCK in all versions.  Each MgWait counts as
+ * PG_WAIT_EXTENSION, so PG_WAIT_LOCK always means a wait in PostgreSQL's lock manager.
  */
 extern uint32 mgrepl_wait_class(const PGPROC *proc);
 

@@ -218,7 +218,7 @@ sub start_waiting
 	my ($s, $i, $sql) = @_;
 	my $pid = $s->pid;
 	$s->start($sql);
-	$c->wait_sql($i, "SELECT count(*) FROM pg_stat_activity WHERE pid = $pid AND state = 'active' AND wait_event_type = 'Extension'", 1);
+	$c->wait_sql($i, "SELECT count(*) FROM pg_stat_activity WHERE pid = $pid AND state = 'active' AND wait_event_type = 'Lock'", 1);
 	return;
 }
 

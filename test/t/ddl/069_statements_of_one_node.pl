@@ -437,7 +437,7 @@ $holder->run('SET search_path = early, late; BEGIN; TRUNCATE t; ALTER TABLE u AD
 	my $s = $c->session(2);
 	my $pid = $s->pid;
 	$s->start('CREATE TABLE early.u (id int PRIMARY KEY); CREATE TABLE early.t (id int PRIMARY KEY); INSERT INTO early.t VALUES (1)');
-	MgCluster::wait_for('node 2 to wait', sub { $s->finished || $c->sql(2, "SELECT count(*) FROM pg_stat_activity WHERE pid = $pid AND wait_event_type = 'Extension'") });
+	MgCluster::wait_for('node 2 to wait', sub { $s->finished || $c->sql(2, "SELECT count(*) FROM pg_stat_activity WHERE pid = $pid AND wait_event_type = 'Lock'") });
 	ended($holder->run('COMMIT; RESET search_path'), 'tables are changed by names without a schema');
 	ended($s->finish, 'others of these names are made in a schema that goes before');
 	$s->quit;

@@ -222,7 +222,7 @@ same('an index over the bytes of a float fits the NaN of its own node', q{CREATE
 	my $pid = $maker->pid;
 	$renamer->run(q{BEGIN; ALTER FUNCTION first RENAME TO earlier; CREATE FUNCTION first() RETURNS int LANGUAGE sql AS 'SELECT 2'});
 	$maker->start('CREATE MATERIALIZED VIEW raced AS SELECT first()');
-	$c->wait_sql(1, "SELECT state = 'active' AND wait_event_type = 'Extension' FROM pg_stat_activity WHERE pid = $pid", 't');
+	$c->wait_sql(1, "SELECT state = 'active' AND wait_event_type = 'Lock' FROM pg_stat_activity WHERE pid = $pid", 't');
 	$renamer->run('COMMIT');
 	ok($maker->finish->{ok}, 'it has waited for another node that gave a function its name');
 	$_->quit for $maker, $renamer;

@@ -325,7 +325,7 @@ CREATE UNIQUE INDEX na ON needed (a);
 CREATE TABLE needs (a int REFERENCES needed (a))});
 $c->settle;
 my $changes = $c->session(2);
-my $waits = "SELECT state = 'active' AND wait_event_type = 'Extension' FROM pg_stat_activity WHERE pid = " . $ddl->pid;
+my $waits = "SELECT state = 'active' AND wait_event_type = 'Lock' FROM pg_stat_activity WHERE pid = " . $ddl->pid;
 for my $case (
 	[ 'ALTER TABLE w SET LOGGED', 'CREATE UNIQUE INDEX CONCURRENTLY wa ON w (a)', sprintf($flags, "'wa'"), 't|t|t' ],
 	[ 'ALTER TABLE needs DROP CONSTRAINT needs_a_fkey', 'DROP INDEX CONCURRENTLY na', "SELECT to_regclass('na') IS NULL", 't' ])

@@ -216,12 +216,13 @@ for ([ 'parent VALUES (1)', 'ALTER TABLE u DROP CONSTRAINT link' ],
 	is(state_of($far->run('COMMIT')) . state_of($one->finish), 'okok', "$sql waits for a writer");
 }
 
+my $waits_locally = 'SELECT cardinality(pg_blocking_pids(' . $one->pid . ')) > 0';
 for my $sql ('CREATE INDEX ON parent (spare)', 'LOCK parent IN SHARE MODE')
 {
 	must($far, 'BEGIN; SELECT FROM parent FOR UPDATE');
 	start_waiting($near, 'UPDATE parent SET spare = 1');
 	$one->start("BEGIN; $sql; COMMIT");
-	$c->wait_sql(1, 'SELECT count(*) FROM pg_locks WHERE NOT granted AND pid = ' . $one->pid, 1);
+	$c->wait_sql(1, $waits_locally);
 	is(join(' ', map { state_of($_) } $far->run('UPDATE parent SET spare = 2; COMMIT'),
 			$near->finish, $one->finish), 'ok ok ok', "a writer overtakes $sql, which waits for it");
 }
@@ -231,7 +232,7 @@ must($upgrades, 'INSERT INTO parent VALUES (2); BEGIN; SELECT FROM parent WHERE 
 start_waiting($far, 'SELECT FROM parent ORDER BY id FOR UPDATE');
 start_waiting($near, 'UPDATE parent SET spare = 3 WHERE id = 1');
 $one->start('BEGIN; LOCK parent IN SHARE MODE; COMMIT');
-$c->wait_sql(1, 'SELECT count(*) FROM pg_locks WHERE NOT granted AND pid = ' . $one->pid, 1);
+$c->wait_sql(1, $waits_locally);
 is(join(' ', map { state_of($_) } $upgrades->run('UPDATE parent SET spare = 3 WHERE id = 2; COMMIT'),
 		map { $_->finish } $far, $near, $one), 'ok ok ok ok', 'and so does one on the same node');
 

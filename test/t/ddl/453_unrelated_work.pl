@@ -55,7 +55,7 @@ for ([ 'VACUUM FULL t', 'SELECT' ], [ 'REINDEX TABLE t', 'DELETE' ])
 # ---- a writer passes DDL that waits for it through two local sessions ----
 
 my $ddl = $c->session(1);
-my $local_waits = 'SELECT count(*) FROM pg_locks WHERE NOT granted';
+my $local_waits = 'SELECT count(*) FROM pg_locks WHERE NOT granted AND cardinality(pg_blocking_pids(pid)) > 0';
 must($two, 'BEGIN; SELECT FROM t WHERE id = 2 FOR UPDATE');
 ok(start_waiting($watcher, $one, 'BEGIN; SELECT FROM t WHERE id > 0 ORDER BY id FOR UPDATE; COMMIT'),
 	'a session holds one row and waits for another node');

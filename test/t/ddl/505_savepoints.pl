@@ -42,7 +42,7 @@ sub start_waiting
 	$c->settle;
 	$waiter->start($sql);
 	$c->wait_sql(2,
-		"SELECT wait_event_type = 'Extension' FROM pg_stat_activity WHERE pid = " . $waiter->pid);
+		"SELECT wait_event_type = 'Lock' FROM pg_stat_activity WHERE pid = " . $waiter->pid);
 	return;
 }
 

@@ -57,7 +57,7 @@ sub waits
 
 	$s[2]->start($statement);
 	MgCluster::wait_for("$name: node 2 to wait", sub {
-		$s[2]->finished || $c->sql(2, "SELECT count(*) FROM pg_stat_activity WHERE pid = $pid AND wait_event_type = 'Extension'") });
+		$s[2]->finished || $c->sql(2, "SELECT count(*) FROM pg_stat_activity WHERE pid = $pid AND wait_event_type = 'Lock'") });
 	ok(!$s[2]->finished, "$name: another node waits");
 	$s[1]->run('COMMIT');
 	my $r = $s[2]->finish;

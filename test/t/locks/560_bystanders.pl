@@ -146,7 +146,7 @@ sub block
 	# Some of several statements may queue for a process, but all must have been submitted.
 	my $pids = join ',', map { $_->pid } @long;
 	wait_until($c, $held, 1, $at_gate, @long);
-	wait_until($c, $origin, scalar @long, "pid IN ($pids) AND (wait_event_type = 'Extension' OR state = 'idle')", @long);
+	wait_until($c, $origin, scalar @long, "pid IN ($pids) AND (wait_event_type IN ('Extension', 'Lock') OR state = 'idle')", @long);
 	return @long;
 }
 

@@ -90,7 +90,7 @@ sub meanwhile
 	$s2->run("BEGIN; INSERT INTO b VALUES (1, ARRAY[jsonb_populate_record(NULL::a, '$value')])");
 	$s1->start($change);
 	MgCluster::wait_for('the change to be made, or to wait for the writer', sub {
-		$s1->finished || $c->sql(1, q{SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND wait_event_type = 'Extension' AND backend_type = 'client backend'}) });
+		$s1->finished || $c->sql(1, q{SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND wait_event_type IN ('Extension', 'Lock') AND backend_type = 'client backend'}) });
 	my $wrote = $s2->run('COMMIT');
 	my $changed = $s1->finish;
 	ok($changed->{ok}, $change) or diag($changed->{err});

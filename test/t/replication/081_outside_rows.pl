@@ -144,7 +144,7 @@ objects_are('1 postgres ' . brief('new') . ', 2 heir ' . brief('abc'), 'an owner
 	$s->run('SET ROLE before; BEGIN; SELECT lo_create(4)');
 	$other->run('BEGIN; ALTER ROLE before RENAME TO behind');
 	$s->start('COMMIT');
-	$c->wait_sql(1, q{SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'COMMIT%' AND state = 'active' AND wait_event_type = 'Extension'}, 1);
+	$c->wait_sql(1, q{SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'COMMIT%' AND state = 'active' AND wait_event_type = 'Lock'}, 1);
 	ok($other->run('COMMIT')->{ok}, 'an owner is renamed');
 	is($s->finish->{sqlstate}, '40001', 'and who makes an object for him begins anew');
 	$_->quit for $s, $other;

@@ -72,7 +72,7 @@ shows('search_path', '"$user", public', '... restores the default');
 my @sessions = map { $c->session($_) } 1, 2;
 $sessions[0]->run(q{BEGIN; SELECT mgrepl.set('geqo_effort', '3')});
 $sessions[1]->start(q{SELECT mgrepl.set('geqo_threshold', '9')});
-$c->wait_sql(2, q{SELECT count(*) FROM pg_stat_activity WHERE query ~ '^SELECT mgrepl.set' AND wait_event_type = 'Extension'}, 1);
+$c->wait_sql(2, q{SELECT count(*) FROM pg_stat_activity WHERE query ~ '^SELECT mgrepl.set' AND wait_event_type = 'Lock'}, 1);
 $sessions[0]->run('COMMIT');
 is($sessions[1]->finish->{err}, '', 'concurrent changes wait for each other');
 $_->quit for @sessions;

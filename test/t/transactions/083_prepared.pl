@@ -247,7 +247,7 @@ sub everywhere
 	ok($open->run('BEGIN; CREATE TABLE another (a int)')->{ok}, 'other definitions are made beside it');
 	my $pid = $s->pid;
 	$s->start(q{COMMIT PREPARED 'thing'});
-	$c->wait_sql(1, "SELECT wait_event_type FROM pg_stat_activity WHERE pid = $pid", 'Extension');
+	$c->wait_sql(1, "SELECT wait_event_type FROM pg_stat_activity WHERE pid = $pid", 'Lock');
 	ok($open->run('COMMIT')->{ok}, 'and committed, while the end of it waits');
 	ok($s->finish->{ok}, 'then that comes');
 	$c->settle;

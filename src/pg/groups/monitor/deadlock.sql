@@ -29,10 +29,12 @@ AS $$
     SELECT w.name, h.name, w.since
     FROM (SELECT node, pid, node, unnest(blocking_pids) FROM s
           UNION
-          -- This asks the leader, which is needed only for waits between nodes.
+          -- This asks the leader, which is needed only for waits between nodes.  These have
+          -- no local blocker, and the type Extension until they are shown as lock waits.
           SELECT * FROM mgrepl.lock_blockers()
           WHERE EXISTS (SELECT FROM s w JOIN s h ON w.node <> h.node
-              WHERE w.wait_event_type = 'Extension' AND w.is_busy AND h.is_busy)
+              WHERE (w.wait_event_type = 'Extension' OR w.blocking_pids = '{}')
+                  AND w.is_busy AND h.is_busy)
          ) e (node, pid, holder_node, holder_pid)
     JOIN s w USING (node, pid)
     JOIN s h ON (h.node, h.pid) = (e.holder_node, e.holder_pid)
