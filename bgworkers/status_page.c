@@ -15,6 +15,7 @@
 #include "pg/admin/group_report.h"
 #include "pg/admin/health.h"
 #include "pg/admin/metrics.h"
+#include "pg/conflict/lock_wait.h"
 #include "pg/groups/monitor/group_conditions.h"
 #include "pg/node/counters.h"
 #include "pg/node/group_members.h"
@@ -34,6 +35,7 @@ typedef struct Sample
 	uint64		applied;
 	uint64		bytes;
 	uint64		queue;
+	MgLockWaiters waiters;
 } Sample;
 
 typedef struct Event
@@ -118,7 +120,8 @@ mgrepl_status_page_sample(void)
 		.conflicts = counter(MG_COUNTER_LOCAL_CERT_FAILURES) + counter(MG_COUNTER_LOCAL_BF_ABORTS),
 		.applied = counter(MG_COUNTER_APPLIED),
 		.bytes = counter(MG_COUNTER_REPLICATED_BYTES) + counter(MG_COUNTER_RECEIVED_BYTES),
-		.queue = delivered - Min(delivered, committed)
+		.queue = delivered - Min(delivered, committed),
+		.waiters = mgrepl_lock_waiters()
 	};
 	note_events();
 	return SAMPLE_MS;
@@ -240,6 +243,8 @@ put_history(StringInfo to)
 		put_number(to, "applied", (int64) sample->applied);
 		put_number(to, "bytes", (int64) sample->bytes);
 		put_number(to, "queue", (int64) sample->queue);
+		put_number(to, "lock_waiters", sample->waiters.n);
+		put_number(to, "longest_lock_wait_ms", sample->waiters.longest_us / 1000);
 		appendStringInfoChar(to, '}');
 	}
 	appendStringInfoChar(to, ']');

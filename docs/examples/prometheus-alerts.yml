@@ -73,6 +73,12 @@ groups:
         annotations:
           summary: "Flow control pauses commits for {{ $value | humanizePercentage }} of the time"
 
+      - alert: MgreplLongLockWait
+        expr: mgrepl_lock_waiters and mgrepl_longest_lock_wait_seconds > 60
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} sessions on {{ $labels.instance }} wait for a lock, the first for over a minute"
+
       - alert: MgreplStateTransferFailed
         expr: mgrepl_transfer_failed == 1
         for: 1m

@@ -118,6 +118,19 @@ tests:
             value: 1
   - interval: 1m
     input_series:
+      - series: 'mgrepl_lock_waiters{instance="a"}'
+        values: 6x41
+      - series: 'mgrepl_longest_lock_wait_seconds{instance="a"}'
+        values: 5x10 60+60x30
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m}
+      - expr: *firing
+        eval_time: 40m
+        exp_samples:
+          - labels: '{alertname="MgreplLongLockWait",severity="warning",instance="a"}'
+            value: 1
+  - interval: 1m
+    input_series:
       - series: 'mgrepl_transfer_failed{instance="a",cause="credentials"}'
         values: 0x10 1x30
     promql_expr_test:

@@ -137,6 +137,16 @@ is( run_script(q{return fetch('status.json').then(r => r.json()).then(status => 
 	  . 'warn Group a of shop, member a2: <b>gone (absent).', '... with their members and conditions');
 shows('#transfer', qr/^$/, 'no transfer has failed');
 
+# ---- lock waits ----
+shows('#waiters', qr/^$/, 'no session waits for a lock');
+my ($holder, @waiters) = map { $c->session($_) } 2, 1, 1, 1;
+my $lock = 'SET mgrepl.mode = transparent; BEGIN; SELECT FROM orders FOR UPDATE';
+$holder->run($lock);
+$_->start("$lock; COMMIT") for @waiters;
+shows('#waiters', qr/^3 sessions of this node wait for a lock, the first for \d+ s[.] Run mgreplctl/,
+	'long lock waits are shown with their number and age');
+unlike(MgHttp::get(1, '/status.json')->{content}, qr/orders|SELECT/, '... but no name or statement');
+
 # ---- sick members ----
 $c->pause_appliers(2);
 $c->sql(1, 'INSERT INTO log VALUES (1)');
@@ -154,8 +164,11 @@ if ($ENV{MG_SCREENSHOT})
 	close $file or die "$ENV{MG_SCREENSHOT}: $!";
 }
 $c->resume(2);
+$holder->run('COMMIT');
+$_->finish for @waiters;
+shows('#waiters', qr/^$/, 'the notice of lock waits ends with them');
 shows('#members tbody', qr/^n2\tok\t/m, 'the page follows when the member recovers');
-shows('figcaption b', qr/\A(?:[\d.K\x{2013}]+(?:\n|\z)){6}\z/, 'each plot has a current value');
+shows('figcaption b', qr/\A(?:[\d.K\x{2013}]+(?:\n|\z)){8}\z/, 'each plot has a current value');
 is(run_script(q{return document.querySelectorAll('.line[d*=L]').length}) >= 5, 1, '... and a curve');
 is(encode_json(browser('se/log', { type => 'browser' })), '[]', 'the console has no errors');
 

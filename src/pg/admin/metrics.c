@@ -19,6 +19,7 @@
 #include "pg/admin/verify_report.h"
 #include "pg/backup/chain.h"
 #include "pg/condition/gate.h"
+#include "pg/conflict/lock_wait.h"
 #include "pg/followers/local_slots.h"
 #include "pg/node/counters.h"
 #include "pg/node/damage.h"
@@ -241,6 +242,17 @@ put_members(StringInfo to)
 }
 
 static void
+put_lock_waits(StringInfo to)
+{
+	MgLockWaiters waiters = mgrepl_lock_waiters();
+
+	put_gauge(to, "mgrepl_lock_waiters", waiters.n,
+			  "processes of this node that wait for a lock that is held on any node");
+	put_counter(to, "longest_lock_wait_seconds", true, seconds_text(waiters.longest_us),
+				"seconds for which the first of these processes has waited");
+}
+
+static void
 put_transfer(StringInfo to)
 {
 	MgTransferCause cause = mgrepl_health_transfer_cause();
@@ -381,6 +393,7 @@ mgrepl_metrics_write(StringInfo to)
 	put_gauge(to, "mgrepl_damaged", mgrepl_is_damaged(), "1 if this node has found its data files to be damaged");
 	put_gauge(to, "mgrepl_committed_seqno", committed, "seqno up to which all writesets are committed on this node");
 	put_gauge(to, "mgrepl_queue", delivered - Min(delivered, committed), "writesets that are ordered but not yet committed on this node");
+	put_lock_waits(to);
 	put_members(to);
 	put_transfer(to);
 	put_backup_chain(to);
