@@ -10,6 +10,7 @@
 
 #include "bgworkers/worker.h"
 #include "bgworkers/workers.h"
+#include "pg/gather/lock_waits.h"
 #include "pg/gather/sessions.h"
 #include "pg/gather/statistics.h"
 #include "pg/lock/deadlock_report.h"
@@ -27,6 +28,7 @@ static const struct
 	{MG_REQUEST_SESSIONS, mgrepl_sessions_serve},
 	{MG_REQUEST_CANCEL, mgrepl_sessions_serve},
 	{MG_REQUEST_TERMINATE, mgrepl_sessions_serve},
+	{MG_REQUEST_LOCK_WAITS, mgrepl_lock_waits_serve},
 	{MG_REQUEST_STATEMENTS, mgrepl_deadlock_serve},
 };
 

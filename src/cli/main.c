@@ -22,7 +22,7 @@
 	X(rotate_key) X(rotate_password) X(readmit) \
 	X(config) X(hba) X(slot) X(desync) X(backup) X(restore) \
 	X(new_identity) X(keygen) X(check) X(doctor) X(log) \
-	X(progress)
+	X(locks) X(progress)
 
 #define DECLARE(name) extern const cli_command cli_##name##_command;
 #define ADDRESS(name) &cli_##name##_command,

@@ -211,6 +211,7 @@ step('status and doctor', 'status doctor progress', run => sub {
 	works(1, @$_) for ['status'], [qw(status --json)], [qw(progress --once)];
 	ends('0|7', 1, 'doctor');
 });
+step('locks', 'locks', run => sub { works(1, 'locks', @$_) for [], ['--json'] });
 step('config', 'config', run => sub {
 	works(1, 'config', @$_) for [qw(set work_mem 6MB)], ['show'], [qw(reset work_mem)];
 });
