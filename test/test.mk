@@ -30,7 +30,7 @@ docs:
 	@bash test/deps docs
 	@bash site/render
 
-.PHONY: test-prometheus test-page
+.PHONY: test-prometheus test-page test-lock-tools
 
 test-prometheus:
 	@bash test/deps test prometheus
@@ -39,6 +39,10 @@ test-prometheus:
 test-page:
 	@bash test/deps test chromium chromium-driver
 	@TESTS=test/monitoring/page.pl bash test/run
+
+test-lock-tools:
+	@bash test/deps test check-postgres pg-activity pgbadger
+	@TESTS=test/monitoring/lock_tools.pl bash test/run
 
 .PHONY: test-pgbackrest
 
