@@ -192,23 +192,50 @@ has_place(const cli_restore *p, const char *link)
 	return false;
 }
 
+/* Runs cp for the entries of `dir`, as often as the limit on its arguments requires. */
+static bool
+copy_entries(DIR *dir, const char *from, const char *to, const char *omitted, mg_program *program)
+{
+	uint64_t	total = cli_path_bytes(from);
+	const struct dirent *entry;
+
+	do
+	{
+		errno = 0;
+		entry = readdir(dir);
+		if (entry == NULL && errno != 0)
+			return false;
+		if (entry != NULL && strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0 &&
+			strcmp(entry->d_name, omitted) != 0)
+		{
+			if (program->n_args == 0)
+				cli_program_add(program, (const char *const[]) {"-R", "-P", "--reflink=auto", "-t",
+				to, "--", NULL});
+			mg_program_add(program, "%s/%s", from, entry->d_name);
+		}
+		if (program->n_args > 0 && (entry == NULL || program->n_args == MG_PROGRAM_ARGS_MAX) &&
+			cli_progress_run(program, "copy", cli_path_bytes, to, total) != 0)
+			return false;
+	} while (entry != NULL);
+	return true;
+}
+
 /* Copies the entries of a directory, except the `omitted` one.  It follows no link among them. */
 static bool
 copy_directory(const char *from, const char *to, const char *omitted)
 {
-	mg_program	program = {.path = "find"};
+	mg_program	program = {.path = "cp"};
+	DIR		   *dir = opendir(from);
+	bool		good = dir != NULL && (mkdir(to, 0700) == 0 || errno == EEXIST) &&
+		copy_entries(dir, from, to, omitted, &program) && chmod(to, 0700) == 0;
 
-	cli_program_add(&program, (const char *const[]) {"-H", from[0] == '/' ? from :
-		psprintf("./%s", from), "-mindepth", "1", "-maxdepth", "1", "!", "-name", omitted, "-exec",
-	"cp", "-R", "-P", "--reflink=auto", "-t", to, "--", "{}", "+", NULL});
-	if ((mkdir(to, 0700) == 0 || errno == EEXIST) &&
-		cli_progress_run(&program, "copy", cli_path_bytes, to, cli_path_bytes(from)) == 0 &&
-		chmod(to, 0700) == 0)
-		return true;
-	cli_error("could not copy \"%s\" to \"%s\": %s", from, to,
-			  program.said[0] != '\0' ? mg_program_last_line(&program) :
-			  cli_interrupted ? "interrupted" : strerror(errno));
-	return false;
+	if (!good)
+		cli_error("could not copy \"%s\" to \"%s\": %s", from, to,
+				  program.said[0] != '\0' ? mg_program_last_line(&program) :
+				  cli_interrupted ? "interrupted" : strerror(errno));
+	if (dir != NULL)
+		closedir(dir);
+	return good;
 }
 
 /* Makes an entry of the copy a link to `place`, or with NULL a directory, and fills it. */
@@ -319,11 +346,37 @@ replace_missing_certificate(cli_restore *p)
 		conf_write(server->pgdata, &p->node.settings);
 }
 
+/* Does this data directory have a tablespace as a directory in pg_tblspc, instead of a link? */
+static bool
+has_inner_tablespace(const char *directory)
+{
+	char		path[CLI_PATH_MAX];
+	char		target[CLI_PATH_MAX];
+	DIR		   *dir = opendir(join_path(directory, "pg_tblspc", path));
+	bool		found = false;
+
+	if (dir == NULL)
+		return false;
+	for (const struct dirent *entry; !found && (entry = readdir(dir)) != NULL;)
+		found = isdigit((unsigned char) entry->d_name[0]) &&
+			!read_link(path, entry->d_name, target);
+	closedir(dir);
+	return found;
+}
+
+/* Only the backup needed this setting.  It would make the node differ from the other members. */
+static bool
+forget_inner_tablespaces(cli_restore *p)
+{
+	return !has_inner_tablespace(p->backup) || has_inner_tablespace(p->node.server.pgdata) ||
+		cli_setup_default(&p->node, CLI_INNER_TABLESPACES_SETTING, NULL);
+}
+
 /* The server restores the transfer role's records by itself, once it is a member. */
 bool
 cli_files_configure(cli_restore *p, bool is_same_node)
 {
-	return cli_saved_install(&p->saved, is_same_node, &p->node) &&
+	return forget_inner_tablespaces(p) && cli_saved_install(&p->saved, is_same_node, &p->node) &&
 		replace_missing_certificate(p) && !cli_interrupted;
 }
 

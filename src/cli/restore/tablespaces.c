@@ -97,7 +97,7 @@ move_inside(const char *directory, const char *oid, int *n_moved)
 	return false;
 }
 
-/* Without this setting, a server that is started in the backup refuses such directories. */
+/* The setting lets a server start directly in the backup. */
 static bool
 finish_moves(const char *directory)
 {
@@ -113,7 +113,8 @@ finish_moves(const char *directory)
 	}
 	snprintf(path, sizeof(path), "%s/" TEMPORARY_DIR, directory);
 	good = cli_directory_clear(path, false) &&
-		conf_set(&settings, "allow_in_place_tablespaces", "on") && conf_write(directory, &settings);
+		conf_set(&settings, CLI_INNER_TABLESPACES_SETTING, "on") &&
+		conf_write(directory, &settings);
 	conf_free(&settings);
 	return good;
 }

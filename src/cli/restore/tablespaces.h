@@ -10,6 +10,9 @@
 
 #include "cli/cli.h"
 
+/* A backup with such directories has this setting, because a server would otherwise refuse them. */
+#define CLI_INNER_TABLESPACES_SETTING	"allow_in_place_tablespaces"
+
 /*
  * Adds the options for pg_basebackup, and returns the tablespaces.  Earlier mappings have
  * precedence.  `directory` is absolute.
