@@ -4,7 +4,7 @@
 # that target.  Any other case may also fail, and must then change nothing.
 #
 #   CASES=100         the number of cases
-#   FIXED=a=b,c=d     values that all cases have, such as archiver=barman,place=copy
+#   FIXED=a=b,c=d     values that all cases or histories have, such as place=copy,late_space=1
 #   WRITTEN_BY=1.7    that release runs the node, and takes the backup
 #   RESTORED_BY=1.7   it also restores, which shows the faults that this test finds
 
@@ -29,6 +29,7 @@ local $ENV{PG_CLUSTER_CONF_ROOT} = '/nonexistent';
 delete local @ENV{qw(PGUSER PGDATABASE PGDATA)};
 
 my $n_cases = $ENV{CASES} // 5;
+my %fixed = split /[,=]/, $ENV{FIXED} // '';
 my $cases_per_history = 20;
 my $n_steps = 5;
 my $restorer = $ENV{RESTORED_BY} ? MgRelease->new('1.7') : undef;
@@ -53,6 +54,18 @@ sub must
 
 	$result->{exit} == 0 or BAIL_OUT("mgreplctl $arguments[1]: $result->{out}$result->{err}");
 	return;
+}
+
+# Under sudo, the server's user often cannot enter the working directory.
+sub tool_in_closed_directory
+{
+	my (@arguments) = @_;
+	my ($home, $closed) = (Cwd::getcwd(), "$top/closed");
+
+	BAIL_OUT("$closed: $!") if !(mkdir($closed) && chdir($closed) && chmod(0, $closed));
+	my $result = tool(@arguments);
+	BAIL_OUT("$closed: $!") if !(chdir($home) && rmdir($closed));
+	return $result;
 }
 
 sub library_of
@@ -253,7 +266,7 @@ sub draw_case
 		volumes => pick(qw(kept empty absent)),
 		mapped => rand() < 0.3,
 		random => [ map { rand } 1 .. 2 ],
-		split /[,=]/, $ENV{FIXED} // '');
+		%fixed);
 
 	$case{other} = 'none' if MgArchives::is_tool($case{archiver}) || $case{place} eq 'live node';
 	$case{damage} = 'missing' if MgArchives::is_tool($case{archiver}) && $case{damage} eq 'foreign';
@@ -371,6 +384,7 @@ sub check_result
 	ok((any { $_ eq $found } @allowed), 'it has the rows of the target')
 	  or diag("found: $found$error\nallowed: " . join(' | ', @allowed));
 	is((try_sql($name, 'SHOW timezone'))[0], 'Asia/Tokyo', '... and the included settings');
+	is((try_sql($name, 'SHOW allow_in_place_tablespaces'))[0], 'off', "... but not the backup's own");
 	is((try_sql($name, 'INSERT INTO t VALUES (2000) RETURNING id'))[0], 2000, '... and accepts writes')
 	  if $case->{place} ne 'copy';
 	return;
@@ -391,7 +405,7 @@ sub run_case
 	push @$target, '--timeout=10' if $name eq $node && !$case->{is_live};
 	my @read_only = ("$dir/backups", "$dir/etc");
 	my ($inputs, $volumes) = (state_of(@read_only), state_of("$dir/volumes"));
-	my $result = tool($restorer, command_for($h, $case, $name), @$target);
+	my $result = tool_in_closed_directory($restorer, command_for($h, $case, $name), @$target);
 	my $succeeded = $result->{exit} == 0;
 
 	note("@$target: $result->{out}$result->{err}");
@@ -437,7 +451,8 @@ for (my $done = 0; $done < $n_cases; $done += $cases_per_history)
 		early_space => rand() < 0.7,
 		late_space => rand() < 0.7,
 		identities => pick(0, 0, 2),
-		include => pick(qw(none inside file optional directory)) };
+		include => pick(qw(none inside file optional directory)),
+		%fixed };
 	my $number = $done;
 
 	write_history($h, @cases);
