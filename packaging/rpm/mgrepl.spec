@@ -36,8 +36,6 @@ BuildRequires:  postgresql%{pgmajorversion}-devel
 BuildRequires:  systemd-rpm-macros
 BuildRequires:  zeromq-devel
 BuildRequires:  zlib-devel
-# mgreplctl copies backups with this package.
-Requires:       findutils
 # mgreplctl creates certificates with this program.
 Requires:       openssl
 Requires:       postgresql%{pgmajorversion}-server >= %{pgversion}
