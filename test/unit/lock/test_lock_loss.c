@@ -57,10 +57,15 @@ crash_in_commit(world *w, int64_t delay_us)
 	run(w, SECOND / 20);
 }
 
+/* The holder's writeset has this seqno.  The veto of its locks follows, and precedes the grant. */
 static void
 assert_granted_after(const world *w, mg_seqno seqno)
 {
-	assert_int_equal(mg_node_ordered(w->h[LEADER].node), seqno);
+	const mg_node *leader = w->h[LEADER].node;
+
+	assert_int_equal(mg_node_ordered(leader), seqno + 1);
+	assert_int_equal(leader->vetoes.last[mg_peer_of_member(leader, w->h[HOLDER].node->self)],
+					 seqno + 1);
 	assert_true(holds(w, WAITER));
 	assert_int_equal(w->h[WAITER].granted_after, seqno);
 }
@@ -75,6 +80,10 @@ a_grant_covers_a_writeset_without_a_quorum(void **state)
 	w->h[WAITER].muted = true;
 	crash_in_commit(w, SECOND / 100);
 	assert_int_equal(w->h[LEADER].delivered, before);
+	assert_false(holds(w, WAITER));
+
+	w->h[WAITER].muted = false;
+	run(w, SECOND / 2);
 	assert_granted_after(w, before + 1);
 	world_free(w);
 }
