@@ -280,10 +280,11 @@ void
 mgrepl_stored_xids_before_plan(Query *query)
 {
 	if (likely(!uses_xids((Node *) query, NULL)) || mgrepl_is_applier || !mgrepl_in_database() ||
-		!mgrepl_clustered() ||
 		strcmp(GetConfigOption("mgrepl.single_node_xids", false, false), "on") == 0)
 		return;
-	if (has_comparison(copyObjectImpl(query), NULL))
+
+	/* mgrepl_clustered() comes last, because it waits for a provider that may be unable to start. */
+	if (has_comparison(copyObjectImpl(query), NULL) && mgrepl_clustered())
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot compare stored transaction IDs with a snapshot in a cluster"),

@@ -104,6 +104,19 @@ $log = PostgreSQL::Test::Utils::slurp_file($new->node(1)->logfile);
 is(scalar(() = $log =~ /FATAL:/g), 1, 'one process has failed to connect to it');
 is(scalar(() = $log =~ /mgrepl waits for database/g), 1, 'and one line says what is missing');
 
+# ---- a provider that cannot start ----
+my $slow = MgCluster->lone_server(name => 'slow', main => 'postgres', without_extension => 1);
+$slow->node(1)->append_conf('postgresql.conf', "post_auth_delay = 2000\n");
+$slow->node(1)->stop;
+$slow->node(1)->start;
+{
+	local $ENV{PGOPTIONS} = '-c post_auth_delay=0';
+	is(($slow->node(1)->psql('postgres', $_))[2], '', "needs no provider: $_")
+	  for 'SET work_mem = 1024', 'SELECT pg_snapshot_xmin(pg_current_snapshot())',
+	  'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1; SELECT 2; COMMIT';
+}
+$slow->node(1)->stop('immediate');
+
 # ---- mgreplctl finds the replicated database by itself ----
 sub tool
 {
