@@ -29,6 +29,8 @@
 #include "pg/node/prepared_list.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/durability.h"
+#include "pg/submit/guard.h"
+#include "pg/submit/read_index.h"
 #include "pg/submit/retry_effects.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -204,12 +206,26 @@ before_commit(bool client_prepares)
 	}
 }
 
+/*
+ * A transaction without a writeset here escapes the leader's check of read leases.  Comparing the
+ * clocks takes a round trip, so that is left to transactions that could store unsharded rows.
+ */
+static void
+require_protection(void)
+{
+	if (mgrepl_xact()->read_unsharded)
+		mgrepl_read_index_verify_lease();
+	else
+		mgrepl_guard_check();
+}
+
 /* From here on, no interrupt may tell the client that the transaction was rolled back. */
 static void
 commit_in(MgRemote *remote)
 {
 	PGresult   *result;
 
+	require_protection();
 	PreCommit_on_commit_actions();
 	PreCommit_CheckForSerializationFailure();
 	CHECK_FOR_INTERRUPTS();

@@ -41,6 +41,9 @@ typedef struct MgXactState
 	/* ddl/reconcile/kept_rows.c */
 	struct MgKeptRows *kept_rows;	/* received for the next statement */
 
+	/* groups/reads/statement.c */
+	bool		read_unsharded; /* it has read a table of the query cluster */
+
 	/* lock/strong_locks.c */
 	struct MgStrongLocks *strong_locks;
 

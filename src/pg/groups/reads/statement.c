@@ -26,6 +26,7 @@
 #include "pg/shortcut/state.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/util/guc.h"
+#include "pg/util/xact_state.h"
 #include "pg/writeset/ready.h"
 
 /* A REPEATABLE READ transaction.  All in TopTransactionContext. */
@@ -126,6 +127,9 @@ mgrepl_group_reads_before_query(void)
 void
 mgrepl_group_reads_before_utility(const Node *statement)
 {
+	/* COPY reads a table without the executor. */
+	if (IsA(statement, CopyStmt) && !((const CopyStmt *) statement)->is_from)
+		mgrepl_xact()->read_unsharded = true;
 	if (IsA(statement, VariableSetStmt))
 	{
 		const VariableSetStmt *set = (const VariableSetStmt *) statement;
@@ -291,9 +295,10 @@ mgrepl_group_reads_start(QueryDesc *query, int flags, ExecutorStart_hook_type st
 	session.start = starting.outer;
 
 	caller = MemoryContextSwitchTo(query->estate->es_query_cxt);
+	mgrepl_footprint_add_scans(&footprint, query);
+	mgrepl_xact()->read_unsharded |= footprint.reads_here;
 	if (needs_agreement(flags))
 	{
-		mgrepl_footprint_add_scans(&footprint, query);
 		if (!starting.snapshot->is_in_use)
 			mgrepl_footprint_add_calls(&footprint, query->plannedstmt, starting.functions);
 		prepare_to_read(starting.snapshot, &footprint);
