@@ -138,6 +138,8 @@ same($_, '21000') for
   "INSERT INTO item SELECT 1, i % 600 FROM generate_series(1, 601) i $count_up";
 same("BEGIN; INSERT INTO item VALUES (1, 77), (1, 1) $count_up RETURNING n, price;
 	INSERT INTO item VALUES (1, 77), (1, 1) $count_up RETURNING n, price; ROLLBACK");
+same("WITH u AS (UPDATE item SET price = 2 WHERE id = 1 AND n = 1 RETURNING id, n)
+	INSERT INTO item TABLE u $count_up", '21000');
 same('INSERT INTO account (id) VALUES (1) ON CONFLICT (note) DO NOTHING', '42P10');
 refused("$upsert random()", qr/only the query node/);
 refused("$upsert (SELECT 1)", qr/subqueries/);
