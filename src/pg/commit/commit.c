@@ -399,9 +399,16 @@ static void
 commit_by_applier(MgSlot *slot)
 {
 	uint64		seqno = slot->seqno;
+	bool		changes[MG_GUARD_COUNT];
 
+	/* The rollback forgets a REVOKE or the like, which the empty commit must still wait for. */
+	for (mg_guard guard = 0; guard < MG_GUARD_COUNT; guard++)
+		changes[guard] = mgrepl_guard_has_change(guard);
 	mgrepl_handover_finish_passed(leave_to_applier);
 	mgrepl_durability_wait_for_applier(seqno);
+	for (mg_guard guard = 0; guard < MG_GUARD_COUNT; guard++)
+		if (changes[guard])
+			mgrepl_guard_note_change(guard);
 }
 
 /*

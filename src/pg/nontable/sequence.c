@@ -332,8 +332,9 @@ draw_from_cluster(Drawn *seq, Relation rel)
 	mgrepl_login_require();
 	if (draw.needs_order)
 		mgrepl_sync_wait_for_sequence();
-	else if (!mgrepl_is_transparent() || IsolationUsesXactSnapshot())
-		mgrepl_guard_rely(MG_GUARD_SEQUENCES);
+	if (!mgrepl_is_transparent() || mgrepl_dirty_reads ||
+		(IsolationUsesXactSnapshot() && !draw.needs_order))
+		mgrepl_guard_rely(MG_GUARD_SEQUENCES);	/* the statement has not waited for current data */
 	if (!mgrepl_sequence_reuse(seq->relid, rel->rd_rel->relfilenode, &draw))
 	{
 		draw.began_us = mgrepl_now_us();

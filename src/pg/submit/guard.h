@@ -71,7 +71,8 @@ extern bool mgrepl_guard_has_change(mg_guard guard);
 
 /*
  * Call after a writeset with mg_guard_enforce_key() is committed here.  Waits until no other node
- * can commit against it.  Cannot fail: a cancel or the loss of the cluster ends it with a WARNING.
+ * can commit against it.  A cancel or the loss of the cluster ends the wait with a WARNING.  The
+ * cancel then raises its error, unless interrupts are held as in a commit.
  */
 extern void mgrepl_guard_await_enforced(mg_guard guard);
 

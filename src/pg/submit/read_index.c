@@ -22,8 +22,32 @@
 #define ASK_AGAIN_US	100000
 #define RECENT_US		(MG_ENFORCE_US / 2)
 
-/* When this session has requested the last read index that its node has reached, or 0 */
-static int64 reached_us = 0;
+/* How current this session knows its node to be */
+static struct
+{
+	int64		current_us;		/* the node has committed a read index of this time; or 0 */
+	uint64		next_index;		/* a later read index, which it may have yet to commit ... */
+	int64		next_us;		/* ... and the time of that */
+}			known;
+
+static void
+follow_commits(void)
+{
+	if (mgrepl_order_committed() >= known.next_index)
+		known.current_us = known.next_us;
+}
+
+/* An uncommitted index is kept while it is recent, or a node that lags a little would reach none. */
+static void
+note_index(uint64 index, int64 at_us)
+{
+	follow_commits();
+	if (known.current_us != known.next_us && at_us < known.next_us + RECENT_US &&
+		mgrepl_order_committed() < index)
+		return;
+	known.next_index = index;
+	known.next_us = at_us;
+}
 
 static uint64
 take_ticket(bool may_lease)
@@ -42,13 +66,17 @@ uint64
 mgrepl_read_index_of_lease(void)
 {
 	MgReads    *shared = &mgrepl_shared->reads;
+	int64		now_us = mg_clock_monotonic_us();
+	uint64		index;
 
 	if (!mgrepl_guard_use_lease(&shared->lease_until))
 		return MG_NO_INDEX;
 	if (pg_atomic_read_u32(&shared->wants_lease) == 0)
 		pg_atomic_write_u32(&shared->wants_lease, 1);
 	pg_read_barrier();
-	return pg_atomic_read_u64(&shared->lease_index);
+	index = pg_atomic_read_u64(&shared->lease_index);
+	note_index(index, now_us);
+	return index;
 }
 
 static bool
@@ -97,7 +125,8 @@ wait_for_index(uint64 index, bool may_lease, int limit_ms, bool only_delivered)
 {
 	int64		start_us = mg_clock_monotonic_us();
 	int64		asked_us = start_us;
-	uint64		ticket = index == MG_NO_INDEX ? take_ticket(may_lease) : 0;
+	bool		is_new = index == MG_NO_INDEX;
+	uint64		ticket = is_new ? take_ticket(may_lease) : 0;
 
 	for (;;)
 	{
@@ -111,7 +140,8 @@ wait_for_index(uint64 index, bool may_lease, int limit_ms, bool only_delivered)
 		}
 		if ((only_delivered ? mgrepl_order_published() : mgrepl_order_committed()) >= index)
 		{
-			reached_us = start_us;
+			if (is_new)
+				note_index(index, start_us);
 			return MG_READ_CURRENT;
 		}
 		if (!mgrepl_session_may(MG_SERVE_CURRENT_READS))
@@ -146,14 +176,12 @@ mgrepl_read_index_await_vetoes(bool may_lease)
 	return wait_for_index(index, may_lease, MG_READ_UNTIL_STALLED, true);
 }
 
-/* A lease is requested MG_LEASE_MAX_US before its end at most. */
+/* Contact is not enough: a delivered REVOKE can have waited for this node's appliers all along. */
 bool
 mgrepl_read_index_is_recent(void)
 {
-	int64		now_us = mg_clock_monotonic_us();
-	int64		until_us = (int64) pg_atomic_read_u64(&mgrepl_shared->reads.lease_until);
-
-	return now_us < reached_us + RECENT_US || now_us < until_us + MG_ENFORCE_US - MG_GRANT_MAX_US;
+	follow_commits();
+	return mg_clock_monotonic_us() < known.current_us + RECENT_US;
 }
 
 /* Each request causes a comparison, but a slow one may prove nothing. */

@@ -50,8 +50,8 @@ extern MgReadResult mgrepl_read_index_wait_for(uint64 index, bool may_lease, int
 extern MgReadResult mgrepl_read_index_await_vetoes(bool may_lease);
 
 /*
- * Has this node been in contact with the cluster so recently that no REVOKE or setval() can have
- * stopped waiting for it since?
+ * Has this node been current so recently that no REVOKE or setval() can have stopped waiting for it
+ * since?  Only the read indexes of this session count.
  */
 extern bool mgrepl_read_index_is_recent(void);
 

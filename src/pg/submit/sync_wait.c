@@ -349,7 +349,8 @@ await_vetoes(void)
 	if (mgrepl_dirty_reads || !mgrepl_in_database() || !mgrepl_clustered() ||
 		!mgrepl_sync_wait_is_possible())
 		return;
-	if (!mgrepl_read_index_is_recent() && mgrepl_read_index_await_vetoes(false) == MG_READ_BEHIND)
+	if (!mgrepl_read_index_is_recent() &&
+		mgrepl_read_index_await_vetoes(!mgrepl_sync_wait) == MG_READ_BEHIND)
 		mgrepl_raise_behind();
 	veto = mgrepl_guard_last_veto();
 	if (mgrepl_order_committed() < veto && mgrepl_sync_wait_for_seqno(veto))

@@ -4,12 +4,9 @@
 use strict;
 use warnings;
 
-use Carp;
-use Cwd;
-use FindBin;
 use MgCluster;
-use MgLocks qw(must outcome);
-use PostgreSQL::Test::Utils;
+use MgLocks qw(must);
+use MgPausedMachine;
 use Test::More;
 use Time::HiRes qw(time);
 
@@ -131,7 +128,8 @@ sub late_sessions
 my $optimistic = 'SET mgrepl.mode = optimistic; BEGIN';
 my @statements = ('TABLE secret', ('INSERT INTO secret VALUES (1); COMMIT') x 2);
 my ($optimist, @late) = late_sessions($optimistic, $repeatable, $repeatable, 'BEGIN');
-my $drawer = session_after("SELECT nextval('ids') FROM generate_series(1, 400); $optimistic");
+my @drawers = map { session_after("SELECT nextval('ids') FROM generate_series(1, 400); $_") }
+  $optimistic, 'SET mgrepl.dirty_reads = on; BEGIN';
 my $reader = session_after($repeatable);
 
 $c->pause_appliers(3);
@@ -148,10 +146,47 @@ is(ends_with($reader, 'TABLE job; COMMIT'), 'ok', '... another reader goes on');
 
 $c->pause_appliers(3);
 is($admin->run(q{SELECT setval('ids', 1000000)})->{err}, '', 'setval() returns too');
-$drawer->start(q{INSERT INTO note VALUES (nextval('ids')); COMMIT});
-MgCluster::wait_for('the old block', sub { $drawer->finished || is_waiting($drawer) });
+for my $drawer (@drawers)
+{
+	$drawer->start(q{INSERT INTO note VALUES (nextval('ids')); COMMIT});
+	MgCluster::wait_for('the old block', sub { $drawer->finished || is_waiting($drawer) });
+}
 $c->resume(3);
-is(ends_with($drawer), '40001', '... and a value from the old block is not stored');
+is(ends_with($_), '40001', '... and a value from the old block is not stored') for @drawers;
+
+# An earlier TRUNCATE needs a lock of the REVOKE's transaction, so an applier commits that.
+($optimist) = late_sessions("$optimistic; INSERT INTO secret VALUES (1)");
+my $revoker = $c->session(1);
+my $replays = $c->status(1, 'local_replays');
+must($revoker, "$optimistic; TABLE strong; REVOKE writers FROM leaver");
+$c->pause_appliers($_) for 1, 3;
+$c->unconfirmed(2, 'SET mgrepl.mode = optimistic; TRUNCATE strong');
+my $delivered = $c->status(2, 'delivered');
+$revoker->start('COMMIT');
+MgCluster::wait_for('its verdict', sub { $c->status(1, 'delivered') > $delivered });
+$c->resume(1);
+is(ends_with($revoker), 'ok', 'a REVOKE makes way');
+$optimist->start('COMMIT');
+MgCluster::wait_for('the writer', sub { $optimist->finished || is_waiting($optimist) });
+$c->resume(3);
+is($c->status(1, 'local_replays'), $replays + 1, '... for an applier');
+is(ends_with($optimist), '40001', '... and still holds on a node that lags');
+
+# The node is in contact for most of the REVOKE's wait, but does not receive the veto.
+my ($in_contact) = late_sessions($repeatable);
+$c->pause_appliers(3);
+$admin->start('REVOKE writers FROM leaver');
+must($watcher, 'SELECT pg_sleep(0.7)');
+$in_contact->start('SELECT');
+MgCluster::wait_for('the contact', sub { $in_contact->finished || $admin->finished });
+$c->pause(3, 'provider');
+is($admin->finish->{err}, '', 'REVOKE returns although a node lags and then falls silent');
+$c->resume(3) if !$in_contact->finished;    # on a busy machine, the veto can come first
+$in_contact->finish;
+$in_contact->start('TABLE secret');
+MgCluster::wait_for('the reader', sub { $in_contact->finished || is_waiting($in_contact) });
+$c->resume(3);
+like(ends_with($in_contact), qr/^(?:42501|57P03)$/, '... and a reader there is refused');
 
 # The node may notice that its provider has stalled.
 @late = late_sessions($repeatable, $repeatable, 'BEGIN');
@@ -163,61 +198,32 @@ like(ends_with($late[$_]), qr/^(?:42501|57P03)$/, "... and holds there: $stateme
   for keys @late;
 
 # ---- a machine that is paused with its clocks ----
-my $dir = Cwd::abs_path(PostgreSQL::Test::Utils::tempdir());
-my @lags_ns = (0, 0);
-
-sub write_lags
-{
-	open my $file, '+<:raw', "$dir/lags" or croak "$dir/lags: $!";
-	syswrite $file, pack 'q2', @lags_ns or croak "$dir/lags: $!";
-	return close $file;
-}
-
-system_or_bail(qw(gcc -D_GNU_SOURCE -shared -fPIC -o), "$dir/clock_lag.so",
-	"$FindBin::RealBin/../../lib/clock_lag.c");
-append_to_file("$dir/lags", pack 'q2', @lags_ns);
 $watcher->quit;
-$c->node(3)->stop;
-{
-	local @ENV{qw(LD_PRELOAD MG_CLOCK_LAG)} = ("$dir/clock_lag.so", "$dir/lags");
-	$c->start_node(3);
-}
-$c->wait_synced(3);
-$watcher = session_after('SET mgrepl.mode = optimistic');
+my $machine = MgPausedMachine->new($c, 3);
 
-# Changes a row while node 3 is paused with these clocks, and then copies it there.  The session
-# reads while its provider is still paused.  Returns how far the copy is behind, or an SQLSTATE.
+# Changes a row while node 3 is paused with these clocks, and then copies it there.  Returns how far
+# the copy is behind, or an SQLSTATE.
 sub copy_after_pause
 {
 	my (@stopped) = @_;
-	my $copier = session_after('BEGIN');
-	my $waits = q{SELECT value FROM mgrepl.status WHERE name = 'sync_waits'};
-
-	MgCluster::wait_for('a lease', sub { must($copier, $waits) == must($copier, $waits) });
-	$c->pause(3, 'provider');
-	my $start = time;
-	my $n = must($admin, 'UPDATE job SET n = n + 1 WHERE id = 1 RETURNING n');
-	must($admin, 'SELECT pg_sleep(0.3)');    # the pause must exceed the tolerance for drift
-	$lags_ns[$_] += int((time - $start) * 1e9) for @stopped;
-	write_lags();
-	$copier->start("INSERT INTO note SELECT $n - n FROM job WHERE id = 1 RETURNING n; COMMIT");
-	MgCluster::wait_for('the copier', sub { $copier->finished || is_waiting($copier) });
-	$c->resume(3);
-	my $outcome = outcome($copier->finish);
-	$copier->quit;
-	return $outcome;
+	my $update = sub {
+		my $n = must($admin, 'UPDATE job SET n = n + 1 WHERE id = 1 RETURNING n');
+		return "INSERT INTO note SELECT $n - n FROM job WHERE id = 1 RETURNING n";
+	};
+	return $machine->commit_after_pause($update, @stopped);
 }
 
 is(copy_after_pause(), 0, 'a pause with running clocks fails no transaction');
-is(copy_after_pause(0), 0, 'a lease ends by the wall clock');
+is(copy_after_pause('steady'), 0, 'a lease ends by the wall clock');
 
 # A busy machine can let the lease run out before the read.
-like(copy_after_pause(0, 1), qr/^(?:40001|0)$/, 'a read under an expired lease is not stored');
+like(copy_after_pause(qw(steady wall)),
+	qr/^(?:40001|0)$/, 'a read under an expired lease is not stored');
 is($c->sql(1, 'SELECT count(*) FROM note WHERE n <> 0'), 0, 'no failed transaction has left a row');
 $c->log_like(3, qr/clock has fallen behind/, 'the node logs that its clock has stopped');
 is($c->status($_, 'frames_damaged'), 0, "node $_ could read all frames") for $c->all;
 
-$_->quit for $admin, $watcher;
+$admin->quit;
 $c->same_content('in the end');
 
 done_testing();
