@@ -14,7 +14,7 @@ use File::Basename qw(dirname);
 use MgCluster;
 use MgLocks qw(must outcome);
 use PostgreSQL::Test::Utils;
-use Time::HiRes qw(sleep time);
+use Time::HiRes qw(time);
 
 # A comparison of clocks tolerates some drift, which the pause must exceed.
 my $least_pause_s = 0.3;
@@ -65,7 +65,7 @@ sub commit_after_pause
 	$c->pause($i, 'provider');
 	my $start = time;
 	my $sql = $meanwhile->();
-	sleep $least_pause_s;
+	MgCluster::wait_for('a pause beyond the drift', sub { time - $start >= $least_pause_s });
 	$self->{lags_ns}{$_} += int((time - $start) * 1e9) for @stopped;
 	$self->_write_lags;
 	$session->start("$sql; COMMIT");
