@@ -283,7 +283,7 @@ mgrepl_stored_xids_before_plan(Query *query)
 		strcmp(GetConfigOption("mgrepl.single_node_xids", false, false), "on") == 0)
 		return;
 
-	/* mgrepl_clustered() comes last, because it waits for a provider that may be unable to start. */
+	/* mgrepl_clustered() comes last, because it waits for a provider that may never start. */
 	if (has_comparison(copyObjectImpl(query), NULL) && mgrepl_clustered())
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

@@ -37,7 +37,7 @@ follow_commits(void)
 		known.current_us = known.next_us;
 }
 
-/* An uncommitted index is kept while it is recent, or a node that lags a little would reach none. */
+/* A recent uncommitted index is kept, or a node that lags a little would never reach one. */
 static void
 note_index(uint64 index, int64 at_us)
 {
