@@ -221,8 +221,8 @@ mgrepl_sync_wait_for_seqno(uint64 seqno)
 }
 
 /*
- * A server stays open during its first state transfer, but has no leader to ask.  A database that is
- * not replicated must not wait for the provider, which may be waiting for CREATE DATABASE there.
+ * A server stays open during its first state transfer, but has no leader to ask.  A database that
+ * is not replicated must not wait for the provider, which may be waiting for CREATE DATABASE there.
  */
 bool
 mgrepl_sync_wait_is_possible(void)
