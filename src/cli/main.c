@@ -20,7 +20,7 @@
 	X(invite) X(expel) X(bootstrap) X(leave) X(uninstall) \
 	X(drain) X(undrain) X(restart) X(rebuild) X(upgrade) X(checksums) \
 	X(rotate_key) X(rotate_password) X(readmit) \
-	X(config) X(hba) X(slot) X(desync) X(backup) X(restore) \
+	X(config) X(hba) X(slot) X(desync) X(maintain) X(backup) X(restore) \
 	X(new_identity) X(keygen) X(check) X(doctor) X(log) \
 	X(locks) X(progress)
 
