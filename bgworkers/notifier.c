@@ -33,8 +33,8 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
-#include "bgworkers/analyzer.h"
 #include "bgworkers/databases.h"
+#include "bgworkers/maintainer.h"
 #include "bgworkers/notifier.h"
 #include "bgworkers/upgrade_steps.h"
 #include "bgworkers/worker.h"
@@ -387,7 +387,7 @@ mgrepl_notifier_main(Datum arg)
 		pause = mgrepl_home_watch(pause);
 		mgrepl_spare_watch();
 		pause = mgrepl_keeper_watch(pause);
-		pause = mgrepl_analyzer_watch(pause);
+		pause = mgrepl_maintainer_watch(pause);
 		pause = mgrepl_common_extensions_watch(pause);
 		MemoryContextReset(scratch);
 		MemoryContextSwitchTo(scratch);

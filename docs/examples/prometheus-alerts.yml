@@ -37,7 +37,7 @@ groups:
           summary: "The data files of {{ $labels.member }} are damaged; run mgreplctl doctor"
 
       - alert: MgreplNodeNeedsAttention
-        expr: mgrepl_condition{condition=~"copies_differ|group_went_back|checkpoint_old|volume_unavailable|unfit|missing_files|xid_age|xid_limit|restart_unsafe|key_unsaved|backup_needed|archive_stalled"} == 1
+        expr: mgrepl_condition{condition=~"copies_differ|group_went_back|checkpoint_old|volume_unavailable|unfit|missing_files|xid_age|xid_limit|restart_unsafe|key_unsaved|backup_needed|archive_stalled|maintenance_failed"} == 1
         for: 1m
         labels: {severity: warning}
         annotations:

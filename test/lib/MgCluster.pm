@@ -943,6 +943,16 @@ sub settle
 	return $highest;
 }
 
+# The given nodes have repeated all maintenance commands that have been committed.
+sub wait_maintained
+{
+	my ($self, @nodes) = @_;
+	$self->settle;
+	$self->wait_sql($_, "SELECT value FROM mgrepl.status WHERE name = 'maintenance_queue'", 0)
+	  for @nodes ? @nodes : $self->all;
+	return;
+}
+
 # ---- content ----
 
 # What two nodes of a test may differ in: lines of MgCompare that match.  A test
@@ -1057,6 +1067,9 @@ sub judge
 				return $state =~ /^(?:$expected)/ }) };
 		like($state, qr/^(?:$expected)/, 'at the end: ' . $self->node($i)->name . ' is ' . ($expected =~ s/\|OPEN//r));
 		next if $state ne 'SYNCED';
+
+		# A repeated REINDEX would replace an index during the check.  Earlier releases lack the row.
+		eval { wait_for('its maintenance', sub { !$self->status($i, 'maintenance_queue') }, 5) };
 		push @{ $members{ $self->status($i, 'cluster_uuid') } }, $i;
 		is(MgCompare::damage($self, $i), '', 'at the end: tables and indexes of ' . $self->node($i)->name . ' fit together');
 	}

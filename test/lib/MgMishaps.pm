@@ -424,6 +424,21 @@ sub _upgrade_system
 	return sub { unlink map { $op->dir($_) . "/$gate" } $op->members };
 }
 
+# Another node rebuilds an index that this one cannot.  The index is new, so no node skips it.
+sub _fail_repeat
+{
+	my ($op, $i) = @_;
+	my ($origin) = $op->others($i);
+	my $gate = $op->dir($i) . '/index_fails';
+
+	$op->in('side')->sql($origin, 'CREATE INDEX repeated ON words (gated(word))');
+	$op->in('side')->wait_sql($i, q{SELECT to_regclass('repeated') IS NOT NULL});
+	append_to_file($gate, '');
+	$op->in('side')->sql($origin,
+		'SET mgrepl.mode = transparent; REINDEX INDEX CONCURRENTLY repeated');
+	return sub { unlink $gate; $op->in('side')->sql($origin, 'DROP INDEX repeated') };
+}
+
 sub _break_access_rules
 {
 	my ($op, $i) = @_;
@@ -683,6 +698,7 @@ our %all = (
 	failed_reindex => {
 		serving => 1, harms => 'side', raises => ['unfit'],
 		cause => sub { _upgrade_system(@_, 'index_fails') } },
+	failed_repeat => { alone => 1, raises => ['maintenance_failed'], cause => \&_fail_repeat },
 	bad_access_rule => { serving => 1, raises => ['restart_unsafe'], cause => \&_break_access_rules },
 	archive_without_command => {
 		alone => 1, raises => [qw(backup_needed archive_stalled)],

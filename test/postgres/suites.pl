@@ -216,6 +216,8 @@ sub result_of
 	my $text = -e $file ? slurp_file($file) : "no result on $side\n";
 
 	$text =~ s/^NOTICE:  ignoring UNLOGGED\nDETAIL: .*\n//mg;
+	$text =~ s/^(?:\w+: )?NOTICE:  .* ran on this node only\nDETAIL: .*\nHINT: .*\n//mg;
+	$text =~ s/^(?:\w+: )?NOTICE:  .* ran on this node only\n(?:DETAIL: .*\nHINT: .*\n)?//mg;
 	return $text =~ s/\Q$work\E\/$side\//WORK\//gr;
 }
 

@@ -58,6 +58,7 @@
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
 #include "pg/node/turn.h"
+#include "pg/nontable/maintenance_queue.h"
 #include "pg/sst/inherit.h"
 #include "pg/sst/sst.h"
 #include "pg/storage/history.h"
@@ -876,6 +877,8 @@ put_node_rows(ReturnSetInfo *rsinfo, const StatusCopy *status)
 			"whether this node is checking its data files at full speed, as it does for a joiner");
 	put_row(rsinfo, "damage", mgrepl_damage_reason(damage) ? damage : NULL,	/* after file_check, whose end it can explain */
 			"the read error that shows this node's data files to be damaged");
+	put_number(rsinfo, "maintenance_queue", mgrepl_tasks_count(),
+			   "ANALYZE, VACUUM and REINDEX tasks that this node still has to repeat for other nodes");
 	put_row(rsinfo, "cluster_name", mgrepl_cluster_name, "name of the cluster");
 	put_row(rsinfo, "cluster_uuid", mg_uuid_is_zero(&status->uuid) ? NULL : uuid,
 			"identity of the cluster's history");

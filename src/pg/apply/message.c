@@ -23,7 +23,7 @@
 #include "pg/ddl/reconcile/unlogged.h"
 #include "pg/followers/progress.h"
 #include "pg/node/format.h"
-#include "pg/nontable/analyze.h"
+#include "pg/nontable/maintenance.h"
 #include "pg/nontable/sequence.h"
 #include "pg/nontable/sequence_floor.h"
 #include "pg/nontable/sequence_queue.h"
@@ -69,8 +69,8 @@ mgrepl_apply_message(const mg_event *event, mg_seqno seqno)
 		mgrepl_ddl_note_about_index();
 	if (!r.bad && kind == MG_MESSAGE_FENCE)
 		mgrepl_token_apply_fence(&r);
-	if (!r.bad && kind == MG_MESSAGE_ANALYZE)
-		mgrepl_analyze_apply(&r);
+	if (!r.bad && (kind == MG_MESSAGE_ANALYZE || kind == MG_MESSAGE_MAINTENANCE))
+		mgrepl_maintenance_apply(kind, &r);
 	if (!r.bad && kind == MG_MESSAGE_EXTENSIONS)
 		mgrepl_common_extensions_apply(&r, seqno);
 	if (!r.bad && kind == MG_MESSAGE_CRON)

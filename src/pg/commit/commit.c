@@ -78,8 +78,8 @@
 #include "pg/node/slot.h"
 #include "pg/node/unguarded.h"
 #include "pg/node/xids.h"
-#include "pg/nontable/analyze.h"
 #include "pg/nontable/large_object.h"
+#include "pg/nontable/maintenance.h"
 #include "pg/nontable/notify.h"
 #include "pg/nontable/sequence.h"
 #include "pg/nontable/sequence_floor.h"
@@ -240,7 +240,7 @@ pre_commit_applier(void)
 	mgrepl_mark_at_turn(applier_first);
 	mgrepl_sequence_at_turn(applier_first);
 	mgrepl_floor_at_turn();
-	mgrepl_analyze_at_turn(applier_last);
+	mgrepl_maintenance_at_turn(applier_last);
 	notifies = mgrepl_notify_at_applier_turn(applier_last, applier_statements);
 	enter_turn(applier_first, applier_last, notifies || applier_statements);
 	if (mgrepl_prepared_at_turn())
@@ -465,7 +465,7 @@ check_transaction(Commit *commit)
 	/* Also if nothing is left to be sent: a handler may have caught the cancel and lost its block's changes. */
 	mgrepl_bfabort_check();
 	mgrepl_large_object_settle();
-	mgrepl_analyze_capture();
+	mgrepl_maintenance_capture();
 	mgrepl_floor_capture();
 	commit->is_prepared = mgrepl_prepared_capture();
 	commit->is_checked = true;

@@ -620,6 +620,15 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.remedy = "Correct archive_command or the archive. The server log of that node shows the "
 			"cause.",
 	},
+	[MG_COND_MAINTENANCE_FAILED] = {
+		.code = "maintenance_failed",
+		.is_private = true,
+		.finding = "it could not repeat another node's VACUUM or REINDEX CONCURRENTLY",
+		.consequence = "that table or index stays bloated there",
+		.clears = "when a later attempt succeeds, or at a restart",
+		.remedy = "Correct the cause, which the server log of that node shows. The node retries "
+			"after growing pauses. To retry at once, run the command again.",
+	},
 	[MG_COND_GROUP_WENT_BACK] = {
 		.code = "group_went_back",
 		.scope = MG_SCOPE_OF_DATABASE,

@@ -141,7 +141,7 @@ static void
 hint_at_desync(void *arg)
 {
 	if (geterrcode() == ERRCODE_QUERY_CANCELED && mgrepl_bfabort_doomed())
-		errhint("Other nodes are writing to the table. Run SELECT mgrepl.desync(true) first, so that their writes queue on this node without blocking them. Run SELECT mgrepl.desync(false) after the statement.");
+		errhint("Other nodes are writing to the table. Use mgreplctl maintain, or run SELECT mgrepl.desync(true) first, so that their writes queue on this node without blocking them. Run SELECT mgrepl.desync(false) after the statement.");
 }
 
 /* One statement can take a transaction for each table.  `since`: its first command in the present one. */

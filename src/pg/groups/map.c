@@ -32,7 +32,7 @@
 #include "pg/groups/map.h"
 #include "pg/groups/remote.h"
 #include "pg/node/error.h"
-#include "pg/nontable/analyze.h"
+#include "pg/nontable/maintenance_queue.h"
 #include "pg/util/compat.h"
 
 #define STAGING_PREFIX		"mgrepl_new_"
@@ -215,13 +215,14 @@ mgrepl_shard_of(PG_FUNCTION_ARGS)
 Datum
 mgrepl_analyze_later(PG_FUNCTION_ARGS)
 {
-	MgAnalysis	analysis = {
+	MgTaskKey	key = {
 		.database = mgrepl_database_number(),
 		.relid = PG_GETARG_OID(0),
-		.target = default_statistics_target
+		.kind = MG_TASK_ANALYZE
 	};
+	MgTaskRequest request = {.target = (uint16) default_statistics_target};
 
-	PG_RETURN_BOOL(mgrepl_analyze_enqueue(&analysis));
+	PG_RETURN_BOOL(mgrepl_task_add(key, request, ""));
 }
 
 Datum

@@ -44,7 +44,7 @@
 #include "pg/node/survey.h"
 #include "pg/node/transfer.h"
 #include "pg/node/turn.h"
-#include "pg/nontable/analyze.h"
+#include "pg/nontable/maintenance_queue.h"
 #include "pg/nontable/sequence.h"
 #include "pg/shortcut/recent_writes.h"
 #include "pg/sst/own_fit.h"
@@ -119,7 +119,7 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(mgrepl_batch_slots_shmem_size());
 	RequestAddinShmemSpace(mgrepl_guard_shmem_size());
 	RequestAddinShmemSpace(mgrepl_takeover_shmem_size());
-	RequestAddinShmemSpace(mgrepl_analyze_shmem_size());
+	RequestAddinShmemSpace(mgrepl_tasks_shmem_size());
 	RequestAddinShmemSpace(mgrepl_common_extensions_shmem_size());
 	RequestAddinShmemSpace(mgrepl_keeper_shmem_size());
 	RequestAddinShmemSpace(mgrepl_progress_shmem_size());
@@ -296,7 +296,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_cron_shmem_init();
 	mgrepl_entries_shmem_init();
 	mgrepl_custom_settings_shmem_init();
-	mgrepl_analyze_shmem_init();
+	mgrepl_tasks_shmem_init();
 	mgrepl_common_extensions_shmem_init();
 	mgrepl_lock_slots_shmem_init();
 	mgrepl_batch_slots_shmem_init();

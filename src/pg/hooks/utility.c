@@ -52,6 +52,7 @@
 #include "pg/ddl/reconcile/refilled.h"
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/ddl/repack.h"
+#include "pg/ddl/repeat.h"
 #include "pg/ddl/rolling.h"
 #include "pg/ddl/statements.h"
 #include "pg/followers/subscription.h"
@@ -68,7 +69,6 @@
 #include "pg/node/error.h"
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
-#include "pg/nontable/analyze.h"
 #include "pg/nontable/notify.h"
 #include "pg/nontable/sequence.h"
 #include "pg/storage/served_database.h"
@@ -188,19 +188,25 @@ run_on_origin(const DdlCall *call)
 		mgrepl_pending_refuse();
 }
 
-/* The other nodes repeat ANALYZE, also if it is an option of VACUUM or REPACK. */
 static void
-note_analyzed(Node *parsetree)
+run_maintenance(const DdlCall *call)
 {
-	if (mgrepl_ddl_repack_has_option(parsetree, "analyze"))
-	{
-		VacuumStmt *analyze = makeNode(VacuumStmt);
+	Node	   *parsetree = call->pstmt->utilityStmt;
 
-		analyze->rels = list_make1(MgRepackTarget((ClusterStmt *) parsetree));
-		parsetree = (Node *) analyze;
+	if (mgrepl_ddl_reindexes_concurrently(parsetree) &&
+		!IsInTransactionBlock(call->context == PROCESS_UTILITY_TOPLEVEL))
+	{
+		mgrepl_maintenance_wait_for_users((ReindexStmt *) parsetree, ShareLock);
+		run_reindex(call);
+
+		/* PostgreSQL waits before it marks the old index dead, and again before it drops it. */
+		mgrepl_maintenance_wait_for_users((ReindexStmt *) parsetree, AccessExclusiveLock);
+		mgrepl_maintenance_wait_for_users((ReindexStmt *) parsetree, AccessExclusiveLock);
+		return;
 	}
-	if (IsA(parsetree, VacuumStmt) && mgrepl_is_transparent() && !mgrepl_cron_job_is_on_each_node())
-		mgrepl_analyze_note((VacuumStmt *) parsetree);
+	if (IsA(parsetree, VacuumStmt) && !RecoveryInProgress())
+		XLogFlush(mgrepl_position_wal_end());	/* a page is all-visible only when its commits are flushed */
+	run_on_origin(call);
 }
 
 /* A refresh would erase the record.  It is no error, because scripts refresh all of pg_matviews. */
@@ -361,14 +367,9 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	if (IsA(parsetree, DropStmt) && mgrepl_ddl_is_concurrent(parsetree) && !mgrepl_ddl_later_step && mgrepl_in_database() &&
 		!IsInTransactionBlock(context == PROCESS_UTILITY_TOPLEVEL))
 		mgrepl_index_go_on_dropping((DropStmt *) parsetree);
-	if (mgrepl_ddl_reindexes_concurrently(parsetree) && !IsInTransactionBlock(context == PROCESS_UTILITY_TOPLEVEL))
+	if (mgrepl_ddl_is_maintenance(parsetree))
 	{
-		mgrepl_maintenance_wait_for_users((ReindexStmt *) parsetree, ShareLock);
-		run_reindex(&call);
-
-		/* PostgreSQL waits before it marks the old index dead, and again before it drops it. */
-		mgrepl_maintenance_wait_for_users((ReindexStmt *) parsetree, AccessExclusiveLock);
-		mgrepl_maintenance_wait_for_users((ReindexStmt *) parsetree, AccessExclusiveLock);
+		mgrepl_ddl_run_and_repeat(&call, run_maintenance, mgrepl_cron_job_is_on_each_node());
 		return;
 	}
 
@@ -380,10 +381,7 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 		mgrepl_locks_note_tables((LockStmt *) parsetree);
 		return;
 	}
-	if (IsA(parsetree, VacuumStmt) && !RecoveryInProgress())
-		XLogFlush(mgrepl_position_wal_end());	/* a page is all-visible only when its commits are flushed */
 	if (mgrepl_is_transparent() || mgrepl_unlogged_is_ruled_out())
 		mgrepl_ddl_keep_logged(&call.pstmt, &call.query_string);
 	run_on_origin(&call);
-	note_analyzed(call.pstmt->utilityStmt);
 }

@@ -99,6 +99,7 @@ int			mgrepl_durability = MG_DURABILITY_MAJORITY;
 int			mgrepl_transport = MG_TRANSPORT_ZEROMQ;
 bool		mgrepl_log_conflicts = false;
 int			mgrepl_osu_method = MG_OSU_TOI;
+int			mgrepl_maintenance = MG_MAINTENANCE_ALL;
 bool		mgrepl_replicate = true;
 LocalTransactionId mgrepl_replicate_changed_in = InvalidLocalTransactionId;
 bool		mgrepl_slot_home = true;
@@ -114,6 +115,12 @@ char	   *mgrepl_http_address = NULL;
 static const struct config_enum_entry osu_method_options[] = {
 	{"TOI", MG_OSU_TOI, false},
 	{"RSU", MG_OSU_RSU, false},
+	{NULL, 0, false}
+};
+
+static const struct config_enum_entry maintenance_options[] = {
+	{"all", MG_MAINTENANCE_ALL, false},
+	{"local", MG_MAINTENANCE_LOCAL, false},
 	{NULL, 0, false}
 };
 
@@ -759,6 +766,11 @@ define_cluster(void)
 							 "TOI replicates DDL to all nodes. RSU runs a compatible change on this node only, which is desynced meanwhile.",
 							 &mgrepl_osu_method, MG_OSU_TOI, osu_method_options,
 							 PGC_SUSET, 0, NULL, NULL, NULL);
+	DefineCustomEnumVariable("mgrepl.maintenance",
+							 "Nodes that run a session's ANALYZE, VACUUM and REINDEX CONCURRENTLY.",
+							 "With all, the other nodes repeat these commands in the background.",
+							 &mgrepl_maintenance, MG_MAINTENANCE_ALL, maintenance_options,
+							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomBoolVariable("mgrepl.prepared_transactions",
 							 "Allows clients to run PREPARE TRANSACTION.",
 							 "mgrepl raises max_prepared_transactions, so that parameter cannot forbid it.",

@@ -13,6 +13,12 @@ typedef enum MgOsuMethod
 } MgOsuMethod;
 #include "storage/lock.h"
 
+typedef enum MgMaintenanceScope
+{
+	MG_MAINTENANCE_ALL = 0,
+	MG_MAINTENANCE_LOCAL
+} MgMaintenanceScope;
+
 extern char *mgrepl_node_name;			/* mgrepl.node_name */
 extern char *mgrepl_cluster_name;		/* mgrepl.cluster_name */
 extern char *mgrepl_cluster_address;	/* mgrepl.cluster_address: gcomm://host:port,…?option=value */
@@ -78,6 +84,7 @@ extern int	mgrepl_durability;			/* mgrepl.durability: MgDurability */
 extern int	mgrepl_transport;			/* mgrepl.transport: MgTransport */
 extern bool mgrepl_log_conflicts;		/* mgrepl.log_conflicts: the server log has the 40001 that clients are told */
 extern int	mgrepl_osu_method;			/* mgrepl.osu_method: MgOsuMethod */
+extern int	mgrepl_maintenance;			/* mgrepl.maintenance: MgMaintenanceScope */
 extern bool mgrepl_replicate;			/* mgrepl.replicate: superuser, per session; off: writes stay local */
 extern LocalTransactionId mgrepl_replicate_changed_in;	/* the last transaction that has switched it */
 extern bool mgrepl_slot_home;			/* mgrepl.slot_home: see pg/followers/home.h */

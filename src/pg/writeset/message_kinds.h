@@ -84,7 +84,7 @@
 /* alone: u64 job, u64 scheduled time, u32 member, u32 its restart generation (pg/cron/claim.c) */
 #define MG_MESSAGE_CRON		174
 
-/* behind all rows: a table that the transaction has analyzed (pg/nontable/analyze.h) */
+/* behind all rows: a table that the transaction has analyzed (pg/nontable/maintenance.h) */
 #define MG_MESSAGE_ANALYZE	181
 
 /* alone: a member's versions of common extensions (pg/capture/common_extensions.h) */
@@ -110,5 +110,8 @@
 
 /* text schema, text name: an unlogged table is being converted (pg/ddl/reconcile/unlogged.h) */
 #define MG_MESSAGE_CONVERSION 203
+
+/* a relation that VACUUM or REINDEX CONCURRENTLY has processed (pg/nontable/maintenance.h) */
+#define MG_MESSAGE_MAINTENANCE 211
 
 #endif							/* MGREPL_WRITESET_MESSAGE_KINDS_H */

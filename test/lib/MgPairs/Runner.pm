@@ -212,7 +212,8 @@ sub _set_up
 	my ($node, @maintenance) = @{ $pair->{maintenance} // [] };
 	if (@maintenance && ($self->{is_cluster} || $node == $pair->{nodes}[1]))
 	{
-		_must($self->{sessions}{$node}, $_) for 'TABLE t', @maintenance;
+		_must($self->{sessions}{$node}, $_)
+		  for 'SET mgrepl.maintenance = local', 'TABLE t', @maintenance;
 	}
 	return @sessions;
 }

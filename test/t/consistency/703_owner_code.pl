@@ -171,13 +171,15 @@ REFRESH MATERIALIZED VIEW CONCURRENTLY team.kept;
 SQL
 
 # One server runs these as the owner, too.
-step('a superuser\'s maintenance, and the analyzer', '', run => sub {
+step('a superuser\'s maintenance, and its repeats', '', run => sub {
 	my $analyzed = q{SELECT pg_stat_get_analyze_count('team.item'::regclass)};
 	my $before = as('team', 'shop', 2, $analyzed);
 
 	$c->in('shop')->sql(1, q{REINDEX TABLE team.item; CLUSTER team.item USING item_expression;
 		VACUUM FULL team.keyless; REFRESH MATERIALIZED VIEW team.kept; ANALYZE team.item});
 	MgCluster::wait_for('the analyzer', sub { as('team', 'shop', 2, $analyzed) > $before });
+	$c->in('shop')->sql(1, 'VACUUM team.item; REINDEX INDEX CONCURRENTLY team.item_expression');
+	$c->wait_maintained;
 });
 
 # ---- functions and views ----
@@ -220,6 +222,8 @@ step('hba', 'hba', run => sub {
 });
 step('desync', 'desync desync()', run => sub { works(3, 'desync', $_) for qw(on off) });
 step('drain', 'drain undrain', run => sub { works(3, $_) for qw(drain undrain) });
+step('maintain', 'maintain',
+	run => sub { works(1, qw(maintain --node=n3 -d shop), 'VACUUM FULL team.item') });
 step('log', 'log', run => sub { works(1, 'log', $c->node(1)->data_dir) });
 step('slot', 'slot move_slots()', run => sub { ends('0|5', 2, qw(slot move -d main)) });
 step('check', 'check', run => sub { works(1, 'check') });

@@ -105,7 +105,7 @@ CREATE INDEX numbered_a ON numbered (a); CREATE UNIQUE INDEX numbered_u ON numbe
 CREATE TABLE whole (id int, a int) PARTITION BY RANGE (id); CREATE TABLE leaf PARTITION OF whole FOR VALUES FROM (1) TO (9);
 CREATE INDEX leaf_a ON leaf (a); CREATE INDEX leaf_b ON leaf (a)});
 $c->settle;
-$c->sql(2, "REINDEX INDEX CONCURRENTLY $_") for qw(numbered_pkey numbered_a leaf_a);
+$c->sql(2, "SET mgrepl.maintenance = local; REINDEX INDEX CONCURRENTLY $_") for qw(numbered_pkey numbered_a leaf_a);
 $c->sql(1, $_) for 'CREATE TABLE refers_to (id int REFERENCES numbered (id))', 'ALTER TABLE numbered DROP CONSTRAINT again',
 	'CREATE TABLE alike (LIKE numbered INCLUDING INDEXES)', 'CREATE INDEX whole_a ON whole (a)', 'DROP INDEX leaf_b';
 $c->settle;
@@ -117,7 +117,7 @@ $c->sql(1, q{CREATE TABLE part_of (id int, a int, CONSTRAINT part_of_u UNIQUE (i
 CREATE TABLE refers_to_parts (id int REFERENCES part_of (id)); CREATE TABLE late (a int, id int CONSTRAINT late_u4 PRIMARY KEY); CREATE INDEX late_a1 ON late (a); CREATE INDEX late_a2 ON late (a);
 ALTER TABLE late ADD CONSTRAINT late_u1 UNIQUE (id); ALTER TABLE late ADD CONSTRAINT late_u2 UNIQUE (id); ALTER TABLE late ADD CONSTRAINT late_u3 UNIQUE (id)});
 $c->settle;
-$c->sql(2, "REINDEX INDEX CONCURRENTLY $_") for qw(late_a1 late_u1 late_u2 late_u4);
+$c->sql(2, "SET mgrepl.maintenance = local; REINDEX INDEX CONCURRENTLY $_") for qw(late_a1 late_u1 late_u2 late_u4);
 $c->sql(1, 'ALTER TABLE part_of ATTACH PARTITION late FOR VALUES FROM (1) TO (9)');
 $c->settle;
 same(q{SELECT string_agg(i.inhrelid::regclass || ' of ' || i.inhparent::regclass, ', ' ORDER BY i.inhrelid::regclass::text) FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid WHERE c.relname ~ '^late_'},

@@ -75,7 +75,7 @@ $c->sql(1, q{CREATE TABLE two (a int NOT NULL); CREATE UNIQUE INDEX two_1 ON two
 	CREATE TABLE refers (a int REFERENCES two (a)); INSERT INTO refers VALUES (1);
 	CREATE TABLE parts (a int REFERENCES two (a)) PARTITION BY LIST (a); CREATE TABLE parts_1 PARTITION OF parts DEFAULT});
 $c->settle;
-$c->sql(2, 'REINDEX INDEX CONCURRENTLY two_1');
+$c->sql(2, 'SET mgrepl.maintenance = local; REINDEX INDEX CONCURRENTLY two_1');
 my $indexes_of_keys = q{SELECT string_agg(line, ', ' ORDER BY line) FROM (
 	SELECT conrelid::regclass || ' ' || conindid::regclass FROM pg_constraint WHERE contype = 'f'
 	UNION ALL SELECT tgrelid::regclass || ' trigger ' || tgconstrindid::regclass FROM pg_trigger WHERE tgconstrindid <> 0
@@ -85,7 +85,7 @@ for my $step ([ 1, 'ALTER TABLE refers ALTER a TYPE bigint' ], [ 2, 'ALTER TABLE
 {
 	$c->sql(@$step);
 	is_everywhere($indexes_of_keys, $c->sql($step->[0], $indexes_of_keys), "node $step->[0]: $step->[1]");
-	$c->sql(2, 'REINDEX INDEX CONCURRENTLY two_1');
+	$c->sql(2, 'SET mgrepl.maintenance = local; REINDEX INDEX CONCURRENTLY two_1');
 }
 $c->sql(1, 'DROP INDEX two_2 CASCADE');
 is_everywhere($indexes_of_keys, $c->sql(1, $indexes_of_keys), 'the same keys go with an index');
@@ -278,7 +278,7 @@ is_everywhere('SELECT noted.what, late.what FROM noted, late', 'noted|late', 'it
 $c->sql(1, q{CREATE TABLE whole (a int, b int) PARTITION BY LIST (a); CREATE TABLE half PARTITION OF whole DEFAULT PARTITION BY LIST (a);
 	CREATE TABLE leaf PARTITION OF half DEFAULT; ALTER TABLE leaf ADD CONSTRAINT leaf_1 UNIQUE (a); ALTER TABLE leaf ADD CONSTRAINT leaf_2 UNIQUE (a)});
 $c->settle;
-$c->sql(2, 'REINDEX INDEX CONCURRENTLY leaf_1');
+$c->sql(2, 'SET mgrepl.maintenance = local; REINDEX INDEX CONCURRENTLY leaf_1');
 $c->sql(1, 'ALTER TABLE whole ADD c int, ADD UNIQUE (a), ADD FOREIGN KEY (b) REFERENCES whole (a)');
 is_everywhere(q{SELECT conname, conparentid <> 0, relispartition, (SELECT count(*) FROM pg_constraint WHERE contype = 'f' AND conindid = c.oid)
 	FROM pg_constraint JOIN pg_class c ON c.oid = conindid WHERE conname ~ '^leaf_' ORDER BY 1}, "leaf_1|t|t|1\nleaf_2|f|f|0", 'the first by name');

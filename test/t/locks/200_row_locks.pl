@@ -109,6 +109,7 @@ must($two, 'COMMIT');
 is(outcome($three->finish), 4, '... until its transaction ends');
 
 must($two, 'BEGIN; TABLE own');
+must($three, 'SET mgrepl.maintenance = local');
 ok(start_waiting($watcher, $three, 'REINDEX TABLE CONCURRENTLY own'), 'REINDEX CONCURRENTLY waits');
 must($one, 'UPDATE own SET v = 0 WHERE id = 100');
 must($two, 'COMMIT');

@@ -152,6 +152,7 @@ is(outcome($holder{2}->run('SELECT 1')), '40001', 'a holder does not outlive an 
 $holder{2}->run('ROLLBACK');
 
 # ---- maintenance on one node ----
+must($ddl, 'SET mgrepl.maintenance = local');
 for my $index (qw(contact_mail_key contact_phone_key))
 {
 	must($ddl, "REINDEX INDEX CONCURRENTLY $index");

@@ -501,7 +501,7 @@ define('CREATE TYPE two AS (a int, b int)', 'CREATE TYPE span AS RANGE (subtype 
 	'INSERT INTO spanned VALUES (1, span((1, 5), (2, 3)), spans(span((1, 7), (2, 8)), span((3, 1), (4, 2))), 0)', 'ALTER TYPE two DROP ATTRIBUTE a');
 everywhere(1, 'UPDATE spanned SET n = 1', 'ranges whose bounds are in order no longer');
 define('CREATE TABLE two_keys (a int NOT NULL)', map({ "CREATE UNIQUE INDEX key_$_ ON two_keys (a)" } 1, 2));
-$c->sql(2, 'REINDEX INDEX CONCURRENTLY key_1');
+$c->sql(2, 'SET mgrepl.maintenance = local; REINDEX INDEX CONCURRENTLY key_1');
 define('CREATE SCHEMA with_key CREATE TABLE on_key (a int REFERENCES public.two_keys (a))');
 is($c->sql($_, q{SELECT string_agg(conindid::regclass::text, ' ') FROM pg_constraint WHERE confrelid = 'two_keys'::regclass}), 'key_1', "a foreign key takes the same of two indexes, node $_") for $c->all;
 

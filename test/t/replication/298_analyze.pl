@@ -33,7 +33,7 @@ sub is_analyzed
 }
 
 for my $sql (
-	'VACUUM (ANALYZE off) untouched',
+	'SET mgrepl.maintenance = local; ANALYZE untouched',
 	'BEGIN; ANALYZE untouched; ROLLBACK',
 	'SET mgrepl.mode = optimistic; ANALYZE untouched',
 	'SET mgrepl.replicate = off; ANALYZE untouched',
@@ -45,6 +45,7 @@ for my $sql (
 	is($c->status(1, 'local_commits'), $before, "nothing is sent: $sql");
 }
 
+$c->sql(1, 'VACUUM (ANALYZE off) untouched');
 $c->sql(1, 'BEGIN READ ONLY; ANALYZE parted; COMMIT');
 is_analyzed('parted', 'a partitioned table');
 is_analyzed('part', '... and its partition');

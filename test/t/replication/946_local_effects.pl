@@ -145,6 +145,7 @@ $c->sql(1, q{CREATE FUNCTION inner_part(int) RETURNS int IMMUTABLE LANGUAGE plpg
 # From PostgreSQL 17 on, REINDEX ignores the session's search_path.
 $c->sql(1, 'ALTER FUNCTION outer_part SET search_path = public');
 is($c->try(1, 'REINDEX TABLE CONCURRENTLY s.leaf')->{err}, '', 'GRANT does not change a function');
+$c->wait_maintained;
 my $offset = 0;
 for my $target ('TABLE s.tree', 'SCHEMA s', '(TABLESPACE pg_default) TABLE s.leaf')
 {
@@ -159,6 +160,7 @@ for my $target ('TABLE s.tree', 'SCHEMA s', '(TABLESPACE pg_default) TABLE s.lea
 		"REINDEX $target rebuilds the index on another node");
 }
 is($c->try(2, 'REINDEX TABLE CONCURRENTLY s.leaf')->{err}, '', 'which ends the refusal');
+$c->wait_maintained;
 
 $c->sql(1, q{CREATE ROLE landlord; ALTER SCHEMA s OWNER TO landlord;
 	CREATE OR REPLACE FUNCTION inner_part(int) RETURNS int IMMUTABLE LANGUAGE plpgsql
@@ -177,8 +179,9 @@ is($c->try(2, 'SET mgrepl.replicate = off; REINDEX TABLE s.leaf')->{err}, '', 'e
 $c->sql(2, 'SELECT mgrepl.desync(false)');
 $c->wait_synced(2);
 $c->sql(1, 'REINDEX INDEX s.leaf_outer_part_idx');
-is($c->try(1, $_)->{err}, '', "$_ works after REINDEX INDEX") for @rewrites;
-is($as_landlord->('REINDEX SCHEMA s'), '', 'as does REINDEX by the owner of the schema');
+my $no_notices = 'SET client_min_messages = warning';
+is($c->try(1, "$no_notices; $_")->{err}, '', "$_ works after REINDEX INDEX") for @rewrites;
+is($as_landlord->("$no_notices; REINDEX SCHEMA s"), '', 'as does REINDEX by the owner of the schema');
 
 # ---- readers other than clients ----
 

@@ -76,6 +76,7 @@ is_applied('a trial locks a table beside a prepared writer', 'SELECT ctid FROM o
 	my $pid = $s->pid;
 	prepare(2, 'UPDATE guard SET v = v');
 	$c->settle;
+	$s->run('SET mgrepl.maintenance = local');
 	$s->start('REINDEX INDEX CONCURRENTLY guard_pkey');
 	$c->wait_sql(3, "SELECT wait_event_type FROM pg_stat_activity WHERE pid = $pid", 'Lock');
 	$c->sql(1, 'CREATE TABLE alike_too (LIKE guard INCLUDING ALL)');

@@ -132,6 +132,8 @@ SELECT concat_ws(' ',
 }
 cmp_ok($c->sql(1, q{SELECT split_part(value, ':', 2)::int FROM mgrepl.status WHERE name = 'gtid'}), '>', 50 * $seconds / 15, 'there was a storm');
 
+$c->wait_maintained;
+
 # A REINDEX that was in the way may have left an index that nobody uses.
 $c->node($_)->safe_psql('postgres', $c->sql($_, q{SELECT coalesce(string_agg(format('DROP INDEX %s', indexrelid::regclass), ';'), '') FROM pg_index WHERE NOT indisvalid AND indexrelid::regclass::text ~ '_cc(new|old)'})) for $c->all;
 done_testing();

@@ -156,6 +156,12 @@ definitions_of_index(Oid index)
 	return rows;
 }
 
+bool
+mgrepl_ddl_index_has_definitions(Oid index)
+{
+	return definitions_of_index(index) != NIL;
+}
+
 /* ---- the statement ---- */
 
 static bool
@@ -222,7 +228,7 @@ mgrepl_ddl_reindex_travels(ReindexStmt *stmt)
 		char	   *name = name_if_valid(lfirst_oid(lc));
 
 		/* Without an option it would be the last step of CREATE INDEX CONCURRENTLY. */
-		if (name != NULL && definitions_of_index(lfirst_oid(lc)) != NIL)
+		if (name != NULL && mgrepl_ddl_index_has_definitions(lfirst_oid(lc)))
 			appendStringInfo(&sql, "%sREINDEX (CONCURRENTLY false) INDEX %s", sql.len > 0 ? "; " : "", name);
 	}
 	return sql.len > 0 ? sql.data : NULL;

@@ -8,6 +8,9 @@
 
 #include "nodes/parsenodes.h"
 
+/* Does the index use a function, operator class, row type or configuration that a user defines? */
+extern bool mgrepl_ddl_index_has_definitions(Oid index);
+
 /* What other nodes run for this REINDEX; NULL: it is this node's own. */
 extern char *mgrepl_ddl_reindex_travels(ReindexStmt *stmt);
 

@@ -330,6 +330,30 @@ left_over_of(Oid table)
 	return indexes;
 }
 
+bool
+mgrepl_ddl_has_left_over(Oid table)
+{
+	return left_over_of(table) != NIL;
+}
+
+void
+mgrepl_ddl_drop_left_over_concurrently(Oid table)
+{
+	List	   *indexes = left_over_of(table);
+	ObjectAddresses *objects;
+	ObjectAddress object;
+
+	if (indexes == NIL)
+		return;
+	ObjectAddressSet(object, RelationRelationId, linitial_oid(indexes));
+	objects = new_object_addresses();
+	add_exact_object_address(&object, objects);
+
+	/* performDeletion() would lock the index in ACCESS EXCLUSIVE mode, whatever the flags. */
+	performMultipleDeletions(objects, DROP_RESTRICT,
+							 PERFORM_DELETION_INTERNAL | PERFORM_DELETION_CONCURRENTLY);
+}
+
 /* Then that one need not be waited for. */
 bool
 mgrepl_ddl_is_vacuumed(Oid table)

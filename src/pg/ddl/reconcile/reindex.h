@@ -18,6 +18,16 @@
  */
 extern void mgrepl_ddl_drop_left_over(Oid table, LOCKMODE mode);
 
+/* Has the table such an index?  Without a lock, it can belong to a REINDEX that is still running. */
+extern bool mgrepl_ddl_has_left_over(Oid table);
+
+/*
+ * Drops one of them without blocking readers or writers.  This commits as DROP INDEX CONCURRENTLY
+ * does, and pops the active snapshot.  The caller holds ShareUpdateExclusiveLock on the table, has
+ * no XID, and is in a memory context that outlasts transactions.
+ */
+extern void mgrepl_ddl_drop_left_over_concurrently(Oid table);
+
 /* A VACUUM has the lock that keeps a REINDEX off. */
 extern bool mgrepl_ddl_is_vacuumed(Oid table);
 
