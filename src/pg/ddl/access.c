@@ -38,6 +38,7 @@
 #include "pg/catalog/ddl_reach.h"
 #include "pg/conflict/make_way.h"
 #include "pg/ddl/access.h"
+#include "pg/ddl/call.h"
 #include "pg/ddl/constants.h"
 #include "pg/ddl/extension.h"
 #include "pg/ddl/local_changes.h"
@@ -63,7 +64,6 @@
 #include "pg/writeset/write_counts.h"
 
 bool		mgrepl_ddl_expects_nothing = false;
-bool		mgrepl_ddl_maintains_here = false;
 
 /* Changes a catalog without a statement: other machines may have other collations. */
 static void

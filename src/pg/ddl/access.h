@@ -18,7 +18,4 @@ extern void mgrepl_ddl_object_access(ObjectAccessType access, Oid class, Oid obj
 /* While it is true: ERROR 40001 if any object is made, changed or dropped. */
 extern bool mgrepl_ddl_expects_nothing;
 
-/* True while VACUUM FULL, CLUSTER or REINDEX runs in a session whose DDL is replicated */
-extern bool mgrepl_ddl_maintains_here;
-
 #endif							/* MGREPL_DDL_ACCESS_H */

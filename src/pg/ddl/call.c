@@ -54,7 +54,6 @@
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/maintain.h"
 #include "pg/conflict/make_way.h"
-#include "pg/ddl/access.h"
 #include "pg/ddl/call.h"
 #include "pg/ddl/concurrent/steps.h"
 #include "pg/ddl/constants.h"
@@ -101,6 +100,8 @@
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
 #include "pg/writeset/statement.h"
+
+bool		mgrepl_ddl_maintains_here = false;
 
 ProcessUtility_hook_type mgrepl_ddl_next_hook = NULL;
 

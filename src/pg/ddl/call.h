@@ -59,4 +59,7 @@ mgrepl_ddl_elapsed_ms(TimestampTz since)
 	return (GetCurrentTimestamp() - since) / 1000;
 }
 
+/* True while VACUUM FULL, CLUSTER or REINDEX runs in a session whose DDL is replicated */
+extern bool mgrepl_ddl_maintains_here;
+
 #endif							/* MGREPL_DDL_CALL_H */
