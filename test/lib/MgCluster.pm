@@ -654,10 +654,11 @@ sub pause_appliers
 # Node $i comes to the second of two pieces of work of node 1 before it has done the first:
 # each is held up by a session of that node that stands still.  Between the two it calls
 # $meanwhile.  The node needs several appliers (mgrepl.appliers).
+# With "vetoes", the first piece keeps the paused node from committing, so the second is not held up.
 sub one_behind_the_other
 {
-	my ($self, $i, $first, $second, $meanwhile) = @_;
-	my @s = map { $self->session($i) } 1, 2;
+	my ($self, $i, $first, $second, $meanwhile, %p) = @_;
+	my @s = map { $self->session($i) } 1 .. ($p{vetoes} ? 1 : 2);
 	my @pids = map { $_->pid } @s;
 	$self->sql(1, 'DROP TABLE IF EXISTS held_up');
 	$self->sql(1, 'CREATE TABLE held_up (by int)');
@@ -667,9 +668,12 @@ sub one_behind_the_other
 	for ([ 0, $first ], [ 1, $second ])
 	{
 		my ($k, $sql) = @$_;
-		$s[$k]->start("INSERT INTO held_up VALUES ($pids[$k])");
-		$self->wait_sql(1, "SELECT count(*) FROM held_up WHERE by = $pids[$k]", 1);
-		kill 'STOP', $pids[$k];
+		if ($s[$k])
+		{
+			$s[$k]->start("INSERT INTO held_up VALUES ($pids[$k])");
+			$self->wait_sql(1, "SELECT count(*) FROM held_up WHERE by = $pids[$k]", 1);
+			kill 'STOP', $pids[$k];
+		}
 		$self->sql(1, $sql);
 	}
 	$self->sql(1, 'INSERT INTO held_up VALUES (0)') for 1 .. 20;	# so much work calls several appliers
@@ -678,7 +682,7 @@ sub one_behind_the_other
 	$self->wait_sql($i, q{SELECT count(*) > 1 FROM pg_stat_activity WHERE backend_type = 'mgrepl applier' AND xact_start IS NOT NULL}, 't');
 	kill 'CONT', $pids[0];
 	$meanwhile->() if $meanwhile;
-	kill 'CONT', $pids[1];
+	kill 'CONT', @pids;
 	$_->finish, $_->quit for @s;
 	$self->settle;
 	return;
