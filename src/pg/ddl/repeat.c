@@ -286,11 +286,15 @@ repeat_table(Command *command, Oid table)
 		}
 }
 
-/* Returns the indexes of REINDEX INDEX, and otherwise the tables. */
+/*
+ * Returns the indexes of REINDEX INDEX, and otherwise the tables.  The privilege is checked again,
+ * because the name can have come to mean another role's relation while the command ran.
+ */
 static List *
 reindexed(const ReindexStmt *stmt)
 {
 	Oid			relid;
+	Oid			table;
 	char		kind;
 
 	if (stmt->kind == REINDEX_OBJECT_SCHEMA)
@@ -303,12 +307,15 @@ reindexed(const ReindexStmt *stmt)
 		return tables_in(InvalidOid);
 	relid = RangeVarGetRelid(stmt->relation, NoLock, true);
 	kind = get_rel_relkind(relid);
+	table = stmt->kind == REINDEX_OBJECT_INDEX ? IndexGetRelation(relid, true) : relid;
+	if (get_rel_relkind(table) == '\0' || !MgMayMaintain(table, GetUserId()))
+		return NIL;
 	if (kind == RELKIND_PARTITIONED_TABLE || kind == RELKIND_PARTITIONED_INDEX)
 		return find_all_inheritors(relid, NoLock, NULL);
-	return kind != '\0' ? list_make1_oid(relid) : NIL;
+	return list_make1_oid(relid);
 }
 
-/* Unlike VACUUM, REINDEX fails if the role lacks a privilege on what it names. */
+/* Unlike VACUUM, REINDEX needs no privilege on each table of a schema, or on each partition. */
 static void
 repeat_reindex(Command *command, const ReindexStmt *stmt)
 {

@@ -123,6 +123,20 @@ is( everywhere(q{SET enable_seqscan = off; SELECT count(*) FROM event WHERE day(
 	'1 1 1', "... with the session's settings");
 $c->sql(1, 'DROP TABLE event');
 
+# An old snapshot holds the command up, and meanwhile "other" comes to mean public.other.
+$c->sql(1, 'CREATE SCHEMA mine; GRANT USAGE ON SCHEMA mine TO app;
+	CREATE TABLE mine.other (id int PRIMARY KEY); ALTER TABLE mine.other OWNER TO app');
+my ($reader, $app) = map { $c->session(1) } 1, 2;
+$reader->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+$app->run('SET ROLE app; SET search_path = mine, public');
+$app->start('REINDEX TABLE CONCURRENTLY other');
+$c->wait_sql(1, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'virtualxid'}, 1);
+$c->sql(1, 'REVOKE USAGE ON SCHEMA mine FROM app');
+is(rebuilt_on('other_pkey', sub { $reader->run('ROLLBACK'); $app->finish; $c->wait_maintained }),
+	'', "a name that changes its meaning does not reach another role's table");
+$_->quit for $reader, $app;
+$c->sql(1, 'DROP TABLE mine.other; DROP SCHEMA mine');
+
 # ---- what stays local ----
 for (
 	[ 'VACUUM FULL other',                                        qr/blocks writes/ ],
