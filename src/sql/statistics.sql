@@ -128,7 +128,7 @@ CREATE VIEW mgrepl.stat_statements AS
     WITH entry AS MATERIALIZED (
         SELECT n.node, n.counted_since, (n.stat).*,
             pg_catalog.btrim(pg_catalog.regexp_replace(pg_catalog.regexp_replace((n.stat).query,
-                E'(\'[^\']*\'|"[^"]*")|/[*](?:[^*]|[*]+[^*/])*[*]+/|--[^\n]*', E'\\1 ', 'g'),
+                E'(''[^'']*''|"[^"]*")|/[*](?:[^*]|[*]+[^*/])*[*]+/|--[^\n]*', E'\\1 ', 'g'),
                 '[[:space:]]+', ' ', 'g')) AS bare_text
         FROM mgrepl.on_all_nodes(NULL::mgrepl.node_statements) n
     ), counted AS (

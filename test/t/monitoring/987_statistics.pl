@@ -199,4 +199,11 @@ $c->wait_synced($_) for $c->all;
 $c->wait_linked;
 is(must($bob, $all), 'n1 3, n2 3, n3 3', 'the nodes count again when they have returned');
 
+# ---- installation ----
+
+$c->sql(1, 'CREATE DATABASE strict_quotes');
+is( $c->in('strict_quotes')->sql(1, q{SET backslash_quote = off; CREATE EXTENSION mgrepl;
+		SELECT to_regclass('mgrepl.stat_statements')}),
+	'mgrepl.stat_statements', 'the views can be installed without backslash_quote');
+
 done_testing();
