@@ -901,9 +901,9 @@ find_definitions(const char *accepted)
 }
 
 /*
- * Of the answers of mgrepl.check_objects(): the objects that are equal on all nodes that have no
- * local index of that name.  Each row has the name, the numbers of the nodes that have one, and the
- * name in JSON.
+ * Compares the nodes' answers to mgrepl.check_objects(), and returns the objects that are equal.  A
+ * node does not count if it has recorded the object as a local index, unless that index is unique
+ * on another node.  Each row has the name, the numbers of those nodes, and the name in JSON.
  */
 static PGresult *
 equal_objects(const char *names)

@@ -246,7 +246,10 @@ is_unwanted_row(const mg_lock *lock)
 	return true;
 }
 
-/* Rows that nobody awaits come last, because they can be too many.  Reported ones are in demand. */
+/*
+ * Lists either the locker's rows that no request awaits, or its other locks.  The caller lists
+ * those rows last, because they can fill the list.  A reported row of a batch counts as awaited.
+ */
 static void
 list_locks(mg_lock_table *t, int to, const mg_locker *locker, bool unwanted, uint64_t *n)
 {

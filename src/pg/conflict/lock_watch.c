@@ -69,7 +69,7 @@ show_blocked(MgLockWatch *watch, const MgLockExplanation *answer, int64 now_us)
 	}
 }
 
-/* A request that is not blocked yet asks again after twice its age, so that it is shown early. */
+/* A request that is not blocked yet asks again when its age has doubled, to be shown early. */
 static void
 take_answer(MgLockWatch *watch, const MgLockExplanation *answer, int64 now_us)
 {
