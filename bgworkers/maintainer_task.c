@@ -140,7 +140,10 @@ vacuum_table(const MgTask *task, MgTaskRun *run)
 
 /* ---- REINDEX ---- */
 
-/* Returns false if the table is locked.  The lock shows that no REINDEX still needs the indexes. */
+/*
+ * Drops the invalid copies that a REINDEX CONCURRENTLY has left on the table.  Returns false if the
+ * table is locked, because a running REINDEX may then still need them.
+ */
 static bool
 clean_up(Oid table)
 {
@@ -225,7 +228,7 @@ reindex(const MgTask *task, MgTaskRun *run)
 				(errcode(ERRCODE_DISK_FULL),
 				 errmsg("this node is too short of disk space for a second copy of the index")));
 
-	/* That task outlasts this process, and usually finds nothing to do. */
+	/* Queue the removal of an unfinished copy now, because this process can end at any time. */
 	if (!mgrepl_task_add(remains, (MgTaskRequest) {0}, ""))
 		return false;
 	use_owner_path(table);

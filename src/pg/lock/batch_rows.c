@@ -26,7 +26,7 @@
 StaticAssertDecl(MG_BATCH_SLOT_WAKE + MG_VERIFY_ROWS_MAX <= MG_BATCH_SLOT_ROWS,
 				 "a session that waits for room has woken the provider");
 
-/* The tags spare a search for a new row all reads of the ring, which would miss the CPU's cache. */
+/* A search compares the tags first, because a read of the ring would miss the CPU's cache. */
 typedef struct RecentSet
 {
 	uint32		ends[WAYS];		/* 1 + the position of a row, or 0 */

@@ -56,7 +56,7 @@ typedef struct MgTask
 	int			failures;		/* attempts that were interrupted or have failed */
 
 	/* The other fields are private to the queue. */
-	uint32		requests;		/* counts them, to reveal one that arrives during an attempt */
+	uint32		requests;		/* number of requests; reveals one made during an attempt */
 	int			settings;		/* position in the table of settings, from 1; 0: none */
 	bool		is_reported;	/* it keeps the condition raised */
 	int64		requested_us;
@@ -117,7 +117,7 @@ extern void mgrepl_tasks_client_ends(void);
 
 /* ---- the worker of MG_LANE_STORAGE ---- */
 
-/* Its process ID, which outlasts the process */
+/* The process ID of the last such worker, which may have exited */
 extern void mgrepl_tasks_set_worker(int pid);
 extern int	mgrepl_tasks_get_worker(void);
 
