@@ -1,7 +1,7 @@
 /*
  * pg/writeset/value_compression.c - long values have room here if they had it at the origin.
  *
- * A value travels without its compression, and PostgreSQL compresses a value once, by
+ * A value can travel without its compression, and PostgreSQL compresses a value once, by
  * the table that it is first written to: one that is copied to another table stays as it
  * is, also where the column's storage is PLAIN, and in an index.  There it would not fit
  * in its full length.
