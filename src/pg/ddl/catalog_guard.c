@@ -14,6 +14,7 @@
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_database.h"
 #include "catalog/pg_db_role_setting.h"
+#include "catalog/pg_extension.h"
 #include "catalog/pg_parameter_acl.h"
 #include "catalog/pg_shdescription.h"
 #include "catalog/pg_shseclabel.h"
@@ -117,6 +118,9 @@ mgrepl_catalog_guard_check(void)
 				 errmsg("system catalog \"%s\" cannot be modified directly in a cluster",
 						get_rel_name(changed_catalog)),
 				 errdetail("The change would take effect on this node only."),
+				 changed_catalog == ExtensionRelationId ?
+				 errhint("Use ALTER EXTENSION, such as ALTER EXTENSION ... UPDATE to update an "
+						 "extension on all nodes.") :
 				 errhint("Use the corresponding DDL command, or use SET mgrepl.replicate = off to "
 						 "make the change on this node only.")));
 }
