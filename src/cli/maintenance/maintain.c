@@ -364,7 +364,7 @@ const cli_command cli_maintain_command = {
 	.options = CLI_OPTIONS(
 		{"node=NAME", 0, "maintain only this node",.text = &only_node},
 		{"drain-timeout=S", 0, CLI_DRAIN_TIMEOUT_HELP,.number = &drain_timeout_s,.max = 86400},
-		{"timeout=S", 0, "limit of the waits for the turn and for catching up (default: 3600)",
+		{"timeout=S", 0, "seconds to wait for the maintenance lock or a node (default: 3600)",
 			.number = &timeout_s,.min = 1,.max = 86400},
 		{.include = cli_connection_options}),
 	.scope = CLI_MAIN_ONLY,.argument = "an SQL command, in quotes",.run = run_maintain

@@ -217,8 +217,8 @@ run_rebuild(cli_target *target, const char *const *args)
 
 const cli_command cli_rebuild_command = {
 	"rebuild", "replaces all data of a node by a copy from another", "[OPTIONS] [CONNECTION] NODE",
-	"Drains the node in its turn, replaces all its databases by a state transfer, waits until it "
-	"is SYNCED, and undrains it.",
+	"Takes the maintenance lock, drains the node, replaces all its databases by a state transfer, "
+	"waits until it is SYNCED, and undrains it.",
 	.options = CLI_OPTIONS(
 		{"force", 0, "also rebuild a node that is outside the cluster, and discard transactions "
 			"that only it has",.flag = &force},

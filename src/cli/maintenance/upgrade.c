@@ -855,7 +855,7 @@ const cli_command cli_upgrade_command = {
 			"cluster)",.text = &pgdata},
 		{"drain-timeout=S", 0, "seconds until remaining sessions are closed (default: 30)",
 			.number = &drain_timeout_s,.max = 86400},
-		{"timeout=S", 0, "seconds to wait for the turn, and for each later step (default: 3600)",
+		{"timeout=S", 0, "seconds to wait for the maintenance lock or a step (default: 3600)",
 			.number = &server.timeout_s,.min = 1,.max = 86400},
 		{.include = cli_local_options}),
 	.run = run_upgrade

@@ -99,7 +99,8 @@ mgrepl_turn_explain(const mg_turn_answer *answer)
 			return (MgTurnRefusal) {"not_synced", psprintf("node \"%s\" is not SYNCED", name),
 			"See mgreplctl doctor, and start the nodes that are down."};
 		case MG_OBSTACLE_TAKEN:
-			return (MgTurnRefusal) {"turn_taken", psprintf("node \"%s\" has the turn", name),
+			return (MgTurnRefusal) {"turn_taken",
+				psprintf("node \"%s\" holds the maintenance lock", name),
 			"Wait for that node. If its command was interrupted, repeat it or undrain the node."};
 		case MG_OBSTACLE_MAJORITY:
 			return (MgTurnRefusal) {"no_majority",

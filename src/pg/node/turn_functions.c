@@ -41,7 +41,7 @@ purpose_argument(FunctionCallInfo fcinfo)
 			return kind;
 	ereport(ERROR,
 			(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-			 errmsg("unrecognized purpose of a turn: \"%s\"", purpose)));
+			 errmsg("unrecognized purpose of the maintenance lock: \"%s\"", purpose)));
 }
 
 static Datum

@@ -35,17 +35,17 @@ $c->wait_sql(1, 'SELECT node, purpose FROM mgrepl.turn', 'n2|restart');
 my $leader = $c->leader(1);
 $c->alter_system($leader, 'mgrepl.drain' => 'on');
 $c->wait_sql(3, "SELECT value <> 'n$leader' FROM mgrepl.status WHERE name = 'leader'");
-$c->main->refuses(1, 'SELECT mgrepl.restart_server()', '55000', qr/"n2" has the turn/,
+$c->main->refuses(1, 'SELECT mgrepl.restart_server()', '55000', qr/"n2" holds the maintenance lock/,
 	'the turn survives a change of the leader');
 $c->alter_system($leader, 'mgrepl.drain' => undef);
-like(check('n3'), qr/^5: .*"n2" has the turn/, 'restart --check names the holder');
-$c->main->refuses(3, "SELECT mgrepl.$_()", '55000', qr/"n2" has the turn/, "$_() needs the turn")
+like(check('n3'), qr/^5: .*"n2" holds the maintenance lock/, 'restart --check names the holder');
+$c->main->refuses(3, "SELECT mgrepl.$_()", '55000', qr/"n2" holds the maintenance lock/, "$_() needs the turn")
   for qw(leave rebuild);
 
 $c->sql(3, 'SET mgrepl.replicate = off; UPDATE t SET v = 1');
 $c->sql(1, 'SELECT mgrepl.verify()');
 MgCluster::wait_for('the repair to be refused',
-	sub { $c->node(3)->log_contains(qr/stays in the cluster because node "n2" has the turn/) });
+	sub { $c->node(3)->log_contains(qr/stays in the cluster because node "n2" holds the maintenance lock/) });
 $holder->quit;
 $c->wait_sql(3, $obstacle, '');
 

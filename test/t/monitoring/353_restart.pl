@@ -103,7 +103,7 @@ sub kill_restart
 kill_restart();
 $c->node(1)->stop;
 restart(2, '--timeout=1')->finish;
-like($out{2}, qr/cannot stop.*"n1" has the turn/, 'the turn outlasts its command and its server');
+like($out{2}, qr/cannot stop.*"n1" holds the maintenance lock/, 'the turn outlasts its command and its server');
 ok(restart(1)->finish, 'a second run completes the restart') or diag($out{1});
 $c->node(1)->_update_pid(1);
 

@@ -58,7 +58,7 @@ my $restart = start(qw(restart n1 --drain-timeout=3600));
 $c->wait_sql(1, 'SHOW mgrepl.drain', 'on');
 like(ctl(@$_), qr/^5: .*another command is running on node "n1"/, "$_->[0] during a restart")
   for [qw(rotate-key --wait=0)], [qw(rotate-password --wait=0)], ['undrain'];
-like(ctl(qw(drain n2 --wait=0)), qr/^5: .*"n1" has the turn/, 'drain of another node, too');
+like(ctl(qw(drain n2 --wait=0)), qr/^5: .*"n1" holds the maintenance lock/, 'drain of another node, too');
 $restart->kill_kill;
 $session->quit;
 

@@ -74,7 +74,7 @@ is($c->sql(3, $state), "off\noff\n0", '... does not leave the server stopped');
 
 $command = held();
 $c->sql(1, 'INSERT INTO t VALUES (1)');
-like(result(2, checksums(2, '--timeout=1')), qr/^5: .*"n3" has the turn/s, 'one node at a time');
+like(result(2, checksums(2, '--timeout=1')), qr/^5: .*"n3" holds the maintenance lock/s, 'one node at a time');
 command_fails_like([ 'postgres', '-D', $node->data_dir ], qr/while data checksums are being/,
 	'the server does not start meanwhile');
 $command->signal('INT');
