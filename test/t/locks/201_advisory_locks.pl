@@ -102,6 +102,9 @@ my ($near, $far) = grep { $_ != $leader } $c->all;
 for my $node ($near, $far)
 {
 	my ($holder, $next) = map { $c->session($_) } $near, $node;
+
+	# After its pause, the leader could refuse a writeset that has read under a lease.
+	must($holder, 'SET mgrepl.sync_wait = on');
 	must($holder, 'BEGIN; SELECT pg_advisory_xact_lock(4); INSERT INTO u VALUES (1)');
 	must($next,   "BEGIN; SET mgrepl.dirty_reads = on");
 	$next->start("SELECT pg_advisory_xact_lock(4); SELECT count(*) FROM u; DELETE FROM u; COMMIT");
