@@ -654,11 +654,12 @@ sub pause_appliers
 # Node $i comes to the second of two pieces of work of node 1 before it has done the first:
 # each is held up by a session of that node that stands still.  Between the two it calls
 # $meanwhile.  The node needs several appliers (mgrepl.appliers).
-# With "vetoes", the first piece keeps the paused node from committing, so the second is not held up.
+# If the first piece vetoes the paused node, that cannot commit a second time.  "separator" then takes
+# the place of that session: it must commit in another database, which ends an applier's group.
 sub one_behind_the_other
 {
 	my ($self, $i, $first, $second, $meanwhile, %p) = @_;
-	my @s = map { $self->session($i) } 1 .. ($p{vetoes} ? 1 : 2);
+	my @s = map { $self->session($i) } 1 .. ($p{separator} ? 1 : 2);
 	my @pids = map { $_->pid } @s;
 	$self->sql(1, 'DROP TABLE IF EXISTS held_up');
 	$self->sql(1, 'CREATE TABLE held_up (by int)');
@@ -668,7 +669,11 @@ sub one_behind_the_other
 	for ([ 0, $first ], [ 1, $second ])
 	{
 		my ($k, $sql) = @$_;
-		if ($s[$k])
+		if ($k == 1 && $p{separator})
+		{
+			$p{separator}->();
+		}
+		else
 		{
 			$s[$k]->start("INSERT INTO held_up VALUES ($pids[$k])");
 			$self->wait_sql(1, "SELECT count(*) FROM held_up WHERE by = $pids[$k]", 1);

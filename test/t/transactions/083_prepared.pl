@@ -350,7 +350,8 @@ sub behind_its_end
 	my $further = $c;
 	$c = $c->main;
 	my $s = $c->session(2);
-	behind_its_end('CREATE TABLE numbered (id serial PRIMARY KEY)', 'INSERT INTO numbered DEFAULT VALUES', undef, vetoes => 1);
+	behind_its_end('CREATE TABLE numbered (id serial PRIMARY KEY)', 'INSERT INTO numbered DEFAULT VALUES', undef,
+		separator => sub { $further->sql(1, 'UPDATE account SET money = money WHERE id = 1') });
 	ok($c->try(2, 'INSERT INTO numbered DEFAULT VALUES')->{ok}, 'no number of a sequence that was prepared comes twice');
 	$s->run('BEGIN');
 	behind_its_end('INSERT INTO account VALUES (200, NULL, 0); SELECT lo_create(200)', 'BEGIN; INSERT INTO payment VALUES (200, 200, 0); SELECT lo_unlink(200); COMMIT', sub {
