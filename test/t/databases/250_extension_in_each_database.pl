@@ -59,8 +59,9 @@ must($holders[0], 'BEGIN; UPDATE t SET v = 1');
 $app->sql(2, 'UPDATE t SET v = 2');
 $holders[0]->run('COMMIT');
 $_->quit for @holders;
-like(MgHttp::get(1, '/status.json')->{content}, qr/"database":"app","table":"public.t"/,
-	'the status page names the database of a conflict');
+is($app->sql(1, 'SELECT database, table_name FROM mgrepl.stat_conflicts'), 'app|public.t',
+	'a conflict is counted with its database');
+unlike(MgHttp::get(1, '/status.json')->{content}, qr/public[.]t/, 'the status page hides its table');
 
 # ---- local changes ----
 $_->sql(2, q{SET mgrepl.replicate = off; CREATE INDEX U&"\00e4" ON t (v)}) for $app, $c->main;
