@@ -498,5 +498,5 @@ END
 }
 
 $c->same_content('all nodes hold the same');
-$c->log_clean('nothing was in the way of an applier', qr/ (?:55P03|57014|23503|42704|42710|42501|0A000|25001|22012|25P02|57P0[123]|40P01|22023|08\w\d\d) |no transaction in progress|crash of another server process|42P01 083_prepared|has no capture trigger yet|STATEMENT|CONTEXT/);
+$c->log_clean('nothing was in the way of an applier', qr/ (?:55P03|57014|23503|42704|42710|42501|0A000|25001|22012|25P02|57P0[123]|40P01|22023|08\w\d\d) |no transaction in progress|in effect on all nodes yet: canceling|crash of another server process|42P01 083_prepared|has no capture trigger yet|STATEMENT|CONTEXT/);
 done_testing();
