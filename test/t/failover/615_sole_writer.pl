@@ -57,13 +57,16 @@ start_waiting($watcher, $waiter, 'SELECT pg_advisory_xact_lock(7)');
 must($other, 'ROLLBACK');
 stays_for(1, 'while a session waits for a lock');
 
-must($other, 'BEGIN; SELECT FROM t WHERE id > 2 FOR UPDATE');
+# One session would take a batch lock instead.
+my @lockers = map { $c->session($third) } 0 .. 2;
+must($lockers[$_], "BEGIN; SELECT FROM t WHERE id > 2 AND id % 3 = $_ FOR UPDATE") for 0 .. 2;
 must($watcher, 'SELECT pg_cancel_backend(' . $waiter->pid . ')');
 $waiter->finish;
 stays_for(1, 'while thousands of rows are locked');
 
 must($waiter, 'BEGIN; CREATE SCHEMA s');
-must($other, 'ROLLBACK');
+must($_, 'ROLLBACK') for @lockers;
+$_->quit for @lockers;
 stays_for(1, 'while DDL is open');
 my @serializable = map { $c->session($_) } $writer, $third;
 must($serializable[$_], "BEGIN ISOLATION LEVEL SERIALIZABLE; UPDATE t SET v = 1 WHERE id = 3 + $_")
