@@ -46,7 +46,13 @@ $open->run('BEGIN; SELECT pg_current_xact_id()');
 $c->sql(1, 'ALTER SUBSCRIPTION s ENABLE');
 $source->wait_sql(1, 'SELECT count(*) FROM pg_replication_slots', 2);
 crash_before_commit(sub { $open->run('COMMIT'); $open->quit }, 5000, 'a table copy');
-crash_before_commit(sub { $source->sql(1, 'INSERT INTO t VALUES (0)') }, 5002, 'a transaction');
+
+# The worker waits for current data before it begins, so a local lock holds it up after that.
+my $locker = $c->session(1);
+$locker->run('SET mgrepl.replicate = off; BEGIN; LOCK ONLY t');
+$source->sql(1, 'INSERT INTO t VALUES (0)');
+$c->wait_sql(1, q{SELECT count(*) FROM pg_locks WHERE relation = 't'::regclass AND NOT granted}, 1);
+crash_before_commit(sub { $locker->quit }, 5002, 'a transaction');
 
 # A read-only cluster still follows, and a transaction that fails can be skipped.
 $c->sql(1, q{ALTER TABLE t ADD CHECK (v <> 'bad'); ALTER TABLE t OWNER TO app; ALTER TABLE part OWNER TO app;
