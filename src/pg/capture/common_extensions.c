@@ -19,10 +19,14 @@
 #include "pg/condition/gate.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/message.h"
+#include "pg/submit/wait.h"
 #include "pg/util/clock.h"
+#include "pg/util/waits.h"
 #include "pg/writeset/message_kinds.h"
 
 #define INTERVAL_MS		1000L	/* at least, between two readings of the files */
+#define ANSWERS_MS		2000	/* for how long sessions wait for the first reports */
+#define POLL_MS			2
 
 #define DUE_REPORT		0x01
 #define DUE_QUESTION	0x02
@@ -45,7 +49,11 @@ typedef struct Shared
 {
 	pg_atomic_uint32 due;
 	Report		sent;			/* only the notifier uses this; member 0: none yet */
-	Report		reports[MG_MEMBERS_MAX];	/* protected by status_lock */
+
+	/* protected by status_lock */
+	Report		reports[MG_MEMBERS_MAX];
+	Report		compared;		/* this node's own, when it last had those of all members */
+	int64		awaited_us;		/* sessions wait for the reports until then; 0: none has asked */
 } Shared;
 
 static Shared *shared;
@@ -96,33 +104,106 @@ is_current(const Report *report)
 	return false;
 }
 
-bool
-mgrepl_common_extension_is_same(const char *name)
+typedef struct Comparison
 {
-	int			number = number_of(name);
-	int			missing = 0;
-	uint32		version = 0;
-	bool		same = true;
+	const Report *own;			/* this node's, or NULL; valid while status_lock is held */
+	int			n_missing;		/* data members without a report */
+	bool		agree;			/* all reports have one version, and there is at least one */
+	bool		was_complete;	/* this node has had all reports since it started or joined */
+} Comparison;
 
-	if (number < 0)
-		return false;
-	LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
+/* Call with status_lock. */
+static Comparison
+compare_reports(int number)
+{
+	Comparison	result = {.agree = true};
+	uint32		version = 0;
+
 	for (uint32 i = 0; i < mgrepl_shared->n_members; i++)
-		missing += mgrepl_shared->members[i].role == MG_ROLE_DATA;
+		result.n_missing += mgrepl_shared->members[i].role == MG_ROLE_DATA;
 	for (const Report *r = shared->reports; r < shared->reports + MG_MEMBERS_MAX; r++)
 	{
 		if (!is_current(r))
 			continue;
-		same = same && r->versions[number] != 0 && (version == 0 || r->versions[number] == version);
+		if (r->versions[number] == 0 || (version != 0 && r->versions[number] != version))
+			result.agree = false;
 		version = r->versions[number];
-		missing--;
+		if (r->member == mgrepl_shared->self_id)
+			result.own = r;
+		result.n_missing--;
 	}
-	LWLockRelease(mgrepl_shared->status_lock);
-	if (missing > 0)
-		request(DUE_QUESTION);
+	result.agree &= version != 0;	/* a node outside the cluster has no reports */
+	result.was_complete = result.own != NULL &&
+		(result.n_missing == 0 || is_current(&shared->compared));
+	return result;
+}
 
-	/* A node outside the cluster has no members and no reports. */
-	return same && missing == 0 && version != 0;
+/* Has the notifier ask for the reports that are missing. */
+static Comparison
+compare_or_ask(int number)
+{
+	Comparison	result;
+
+	LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
+	result = compare_reports(number);
+	LWLockRelease(mgrepl_shared->status_lock);
+	if (result.n_missing > 0)
+		request(DUE_QUESTION);
+	return result;
+}
+
+bool
+mgrepl_common_extension_is_same(const char *name)
+{
+	int			number = number_of(name);
+	Comparison	result;
+
+	if (number < 0)
+		return false;
+	result = compare_or_ask(number);
+	return result.agree && result.n_missing == 0;
+}
+
+/* The deadline is the node's, so that a member that does not answer delays only a few commits. */
+static int64
+deadline_of_answers(void)
+{
+	int64		deadline_us;
+
+	LWLockAcquire(mgrepl_shared->status_lock, LW_EXCLUSIVE);
+	if (shared->awaited_us == 0)
+		shared->awaited_us = mgrepl_deadline(ANSWERS_MS);
+	deadline_us = shared->awaited_us;
+	LWLockRelease(mgrepl_shared->status_lock);
+	return deadline_us;
+}
+
+bool
+mgrepl_common_icu_may_differ(void)
+{
+	int			number = number_of(MG_ICU_LIBRARY);
+	Comparison	result = compare_or_ask(number);
+
+	while (!result.was_complete && !mgrepl_deadline_passed(deadline_of_answers()))
+	{
+		mgrepl_sleep(POLL_MS, MG_WAIT_ANSWER);
+		LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
+		result = compare_reports(number);
+		LWLockRelease(mgrepl_shared->status_lock);
+	}
+	return !result.was_complete || !result.agree;
+}
+
+/* Call with status_lock in exclusive mode. */
+static void
+note_completeness(void)
+{
+	Comparison	result = compare_reports(number_of(MG_ICU_LIBRARY));
+
+	if (result.own == NULL || result.n_missing > 0)
+		return;
+	shared->compared = *result.own;
+	shared->awaited_us = 0;
 }
 
 /* Appliers work in parallel, so an older report can arrive later. */
@@ -139,6 +220,7 @@ store(Report *report, uint64 seqno)
 			place = r;
 	if (place != NULL && (!is_current(place) || place->seqno < seqno))
 		*place = *report;
+	note_completeness();
 	LWLockRelease(mgrepl_shared->status_lock);
 }
 

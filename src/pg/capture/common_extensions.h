@@ -24,6 +24,13 @@ extern void mgrepl_common_extensions_shmem_init(void);
  */
 extern bool mgrepl_common_extension_is_same(const char *name);
 
+/*
+ * In a session.  Of two members with different versions of ICU, at least one returns true: the one
+ * that has joined later does so until it has had all reports.  A member that is still to report
+ * thus does not affect the others.  Waits up to two seconds for the node's first reports.
+ */
+extern bool mgrepl_common_icu_may_differ(void);
+
 /* In an applier, for the content of MG_MESSAGE_EXTENSIONS */
 extern void mgrepl_common_extensions_apply(mg_reader *r, uint64 seqno);
 

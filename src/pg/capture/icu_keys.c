@@ -62,7 +62,7 @@ bool
 mgrepl_icu_keys_may_differ(void)
 {
 	return hashed_in == MgProcLxid(MyProc) && mgrepl_upgrade_has_switched() &&
-		!mgrepl_common_extension_is_same(MG_ICU_LIBRARY);
+		mgrepl_common_icu_may_differ();
 }
 
 void

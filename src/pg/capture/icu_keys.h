@@ -3,7 +3,7 @@
  *
  * Text with a nondeterministic collation is hashed by its sort key, which differs between versions
  * of ICU.  Each transaction that has computed such a hash therefore has one more key.  That key is
- * shared while all members are known to have one version, and is exclusive otherwise.  It suffices
+ * exclusive if the members' versions may differ, and is shared otherwise.  It suffices
  * that one of two transactions knows of the difference, so a change of members needs no barrier.
  *
  * Rejected: to name the rows by their table meanwhile.  All nodes would have to switch at once.
@@ -19,7 +19,7 @@ extern bool mgrepl_icu_keys_concern(Oid type, Oid collation);
 /* Call when the transaction computes such a hash. */
 extern void mgrepl_icu_keys_note(void);
 
-/* Returns true if another member could compute one of this transaction's hashes differently. */
+/* Could another member compute one of this transaction's hashes differently?  Can wait briefly. */
 extern bool mgrepl_icu_keys_may_differ(void);
 
 /* Call when the writeset is closed.  Adds the key if the transaction needs it. */
