@@ -55,13 +55,15 @@ sub commit_after_pause
 {
 	my ($self, $meanwhile, @stopped) = @_;
 	my ($c, $i) = @$self{qw(c i)};
-	my ($session, $watcher) = map { $c->session($i) } 1, 2;
+	my ($session, $watcher, $reader) = map { $c->session($i) } 1 .. 3;
 	my $waits = q{SELECT value FROM mgrepl.status WHERE name = 'sync_waits'};
 	my $event = 'SELECT wait_event_type FROM pg_stat_activity WHERE pid = ' . $session->pid;
 
 	must($watcher, 'SET mgrepl.mode = optimistic');
 	must($session, 'BEGIN');
-	MgCluster::wait_for('a lease', sub { must($session, $waits) == must($session, $waits) });
+
+	# A read of the session itself could remain unverified, and fail it after any stop of a clock.
+	MgCluster::wait_for('a lease', sub { must($reader, $waits) == must($reader, $waits) });
 	$c->pause($i, 'provider');
 	my $start = time;
 	my $sql = $meanwhile->();
@@ -73,7 +75,7 @@ sub commit_after_pause
 		sub { $session->finished || must($watcher, $event) eq 'Extension' });
 	$c->resume($i);
 	my $outcome = outcome($session->finish);
-	$_->quit for $session, $watcher;
+	$_->quit for $session, $watcher, $reader;
 	return $outcome;
 }
 
