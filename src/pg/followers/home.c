@@ -384,7 +384,8 @@ mgrepl_home_add(const char *slot)
 	if (!is_known && home.is_here && lists(&home, slot))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("replication slot \"%s\" was lost when this node's data was replaced", slot),
+				 errmsg("replication slot \"%s\" was lost when this node's data was replaced",
+						slot),
 				 errdetail("A consumer that continued with a new slot would miss transactions."),
 				 errhint("Run \"mgreplctl slot move --force\" on this node, and give the consumer "
 						 "a new copy of the data.")));

@@ -29,7 +29,7 @@ typedef struct MgBatchRows
 typedef enum MgBatchResult
 {
 	MG_BATCH_UNDECIDED = 0,		/* no row was added; the leader must be asked for all */
-	MG_BATCH_OUTDATED,			/* no row was added; the batch lock may have to be requested again */
+	MG_BATCH_OUTDATED,			/* no row was added; the batch lock may need a new request */
 	MG_BATCH_CONFLICT,			/* the leader must be asked for the first row that was not added */
 	MG_BATCH_ADDED
 } MgBatchResult;

@@ -140,7 +140,7 @@ extern void mgrepl_held_stack_note_restarts(uint32 restarts);
 
 extern uint32 mgrepl_held_stack_mark(void);
 
-/* Finds a lock on the row from the first mark up to the second, and sets *mark to that before it. */
+/* Finds a lock on the row between two marks, and sets *mark to the mark before it. */
 extern bool mgrepl_held_stack_find_row(mg_key row, uint32 from, uint32 end, uint32 *mark);
 
 /* These return marks: the lowest from "mark" on that only rows follow, and that of a rollback. */

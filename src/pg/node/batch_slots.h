@@ -14,7 +14,7 @@
 #include "core/lock/notice_filter.h"
 
 #define MG_BATCH_SLOT_ROWS	4096
-#define MG_BATCH_SLOT_WAKE	1024	/* with so many rows in its slot, a session wakes the provider */
+#define MG_BATCH_SLOT_WAKE	1024	/* with so many rows, a session wakes the provider */
 
 typedef struct MgBatchSlot
 {

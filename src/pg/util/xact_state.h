@@ -41,11 +41,11 @@ typedef struct MgXactState
 	/* ddl/reconcile/kept_rows.c */
 	struct MgKeptRows *kept_rows;	/* received for the next statement */
 
-	/* groups/reads/statement.c */
-	bool		read_unsharded; /* it has read a table of the query cluster */
-
 	/* lock/strong_locks.c */
 	struct MgStrongLocks *strong_locks;
+
+	/* groups/reads/statement.c */
+	bool		read_unsharded; /* it has read a table of the query cluster */
 
 	/* hooks/outside_writes.c */
 	bool		uses_dblink;	/* it has started an expression that calls dblink */

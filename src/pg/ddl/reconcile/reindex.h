@@ -18,7 +18,7 @@
  */
 extern void mgrepl_ddl_drop_left_over(Oid table, LOCKMODE mode);
 
-/* Has the table such an index?  Without a lock, it can belong to a REINDEX that is still running. */
+/* Has the table such an index?  Without a lock, it can belong to a running REINDEX. */
 extern bool mgrepl_ddl_has_left_over(Oid table);
 
 /*
