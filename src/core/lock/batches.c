@@ -307,7 +307,7 @@ mg_batches_verify(mg_node *node, const mg_lock_op *op)
 {
 	mg_slot_batch *batch = find_batch(node, op->slot);
 	verification v = {.tag = op->tag,.deadline_us = node->now_us + node->config.suspect_us};
-	mg_batch_row rows[MG_VERIFY_ROWS_MAX];
+	mg_batch_row rows[MG_VERIFY_ROWS_MAX] = {0};
 	bool		is_decidable = batch != NULL;
 
 	MG_ASSERT(op->value <= MG_VERIFY_ROWS_MAX);
