@@ -303,6 +303,53 @@ an_expulsion_ends_the_wait_of_a_vote(void **state)
 	world_free(w);
 }
 
+/* Nodes 1 and 2 restart during the wait, so neither is SYNCED.  Returns the follower. */
+static int
+vote_waits_after_restarts(world *w, mg_seqno writeset)
+{
+	w->h[0].cut = true;
+	run(w, 16000, 0);
+	the_others_fail(w, writeset);
+	restart(w, 1);
+	restart(w, 2);
+	assert_vote_awaits_node_0(w, writeset);
+	w->h[0].cut = false;
+	return w->h[1].node->leading ? 2 : 1;
+}
+
+static void
+a_state_transfer_ends_the_wait_of_a_vote(void **state)
+{
+	world	   *w = three_members(seed_of_run());
+	mg_seqno	writeset = one_of_three_applies(w);
+	int			follower = vote_waits_after_restarts(w, writeset);
+
+	(void) state;
+	node_start(w, 0, 0, false);
+	join(w, 0, w->h[follower].address);
+	run(w, 4000, 0);
+	assert_int_equal(w->h[0].snapshots, 1);
+	assert_int_equal(w->h[1].aside, writeset);
+	assert_int_equal(w->h[2].aside, writeset);
+	world_free(w);
+}
+
+static void
+an_awaited_member_returns_without_its_identity(void **state)
+{
+	world	   *w = three_members(seed_of_run());
+	mg_seqno	writeset = one_of_three_applies(w);
+	int			follower = vote_waits_after_restarts(w, writeset);
+
+	(void) state;
+	node_start(w, 0, w->h[0].committed, true);
+	join(w, 0, w->h[follower].address);
+	run(w, 8000, 0);
+	assert_int_equal(w->h[0].stands, writeset);
+	assert_false(mg_node_differs(w->h[0].node));
+	world_free(w);
+}
+
 static void
 a_member_that_left_before_a_writeset_is_not_awaited(void **state)
 {
@@ -351,6 +398,8 @@ main(void)
 		cmocka_unit_test(half_of_the_votes_continues_without_a_stalled_member),
 		cmocka_unit_test(the_vote_waits_for_an_absent_member),
 		cmocka_unit_test(an_expulsion_ends_the_wait_of_a_vote),
+		cmocka_unit_test(a_state_transfer_ends_the_wait_of_a_vote),
+		cmocka_unit_test(an_awaited_member_returns_without_its_identity),
 		cmocka_unit_test(a_member_that_left_before_a_writeset_is_not_awaited),
 		cmocka_unit_test(one_success_suffices_after_a_restart),
 	};

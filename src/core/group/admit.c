@@ -494,6 +494,17 @@ note_claim(mg_node *node, const request *q)
 		node->peers[k].claimed = true;
 }
 
+/*
+ * Can the leader's inconsistency vote wait for the absent member of that name?  Then a follower
+ * must not refuse its node, because only the leader's refusal ends the wait.
+ */
+static bool
+leader_may_await(const mg_node *node, const char *name)
+{
+	return node->stuck != 0 && !node->leading && mg_leader_is_there(node) &&
+		mg_view_find_voter_name(&node->latest, name) >= (int) node->latest.n;
+}
+
 static void
 read_request(mg_reader *r, request *q)
 {
@@ -587,6 +598,11 @@ mg_on_join_request(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 	if ((mg_uuid_is_zero(&q.uuid) || q.wants_snapshot || !mg_uuid_equal(&q.uuid, &node->uuid)) && q.role == MG_ROLE_DATA &&
 		refused_by_name(node, i, &q))
 		return;
+	if (leader_may_await(node, q.name))
+	{
+		mg_put_redirect(node, i);
+		return;
+	}
 	if (mg_uuid_is_zero(&q.uuid) && q.role == MG_ROLE_DATA)
 	{
 		mg_put_refuse(node, i, MG_REFUSED_TOO_OLD, "the data of the joining node does not belong to any cluster", REBUILD_HINT);
@@ -611,8 +627,12 @@ mg_on_join_request(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 		return;					/* an old request: it is here */
 	node->peers[i].admitted = node->peers[i].near = false;
 
-	/* A leader whose data differs never catches up.  Its log is right all the same, and a joiner gets nothing else. */
-	if (!mg_active(node) || node->delivered < node->lead_start || (node->state == MG_STATE_NON_PRIMARY && !node->differs) ||
+	/*
+	 * A leader whose data differs never catches up, and a paused one may need this joiner's vote
+	 * for that.  Its log is right all the same, and a joiner gets nothing else.
+	 */
+	if (!mg_active(node) || node->delivered < node->lead_start ||
+		(node->state == MG_STATE_NON_PRIMARY && !node->differs && node->stuck == 0) ||
 		node->latest.id > node->delivered)
 		return;					/* in a moment */
 	admit(node, i, &q);

@@ -450,7 +450,7 @@ adjust_segment(mg_node *node, uint32_t m, const mg_peer *p)
 
 /*
  * A joiner takes earlier verdicts from stamps, and an entry names only a few failures.  A
- * leader whose data differs orders no writesets that would name the rest, so a view does.
+ * leader that differs or is paused may order no writesets that name the rest, so a view does.
  * Else the joiner could neither catch up nor take the lead over.  False: all are named.
  */
 static bool
@@ -548,7 +548,7 @@ mg_lead_membership(mg_node *node)
 		{
 			int			m = mg_holder_of_name(node, p->name);
 
-			if (node->differs && name_failures(node))
+			if ((node->differs || node->stuck != 0) && name_failures(node))
 				return;
 			if (m >= 0)
 				mg_refuse_name(node, i, &node->latest.members[m]);	/* it has come in while this one caught up */
