@@ -569,6 +569,18 @@ has_damage_ahead(const world *w, const sim_host *h)
 	return false;
 }
 
+/* Is this host paused before a writeset that stands?  That one depends on what it cannot apply. */
+static bool
+is_stuck_before_standing(const world *w, const sim_host *h)
+{
+	if (h->store.stuck == 0 || h->store.stuck > w->n_history || w->history[h->store.stuck].aside)
+		return false;
+	for (mg_seqno s = h->store.stuck + 1; s <= w->n_history; s++)
+		if (w->history[s].decided != 0 && !w->history[s].aside)
+			return true;
+	return false;
+}
+
 /*
  * A writeset stands, and every member that could apply it is away, has lost its data, is too far
  * behind or is on another branch.  The others must not take writes: they lack a commit.
@@ -589,7 +601,8 @@ apply_right_data_is_away(const world *w)
 			continue;			/* it can neither lead the vote on that writeset nor be a donor */
 		if (h->store.differs)
 			any_differs = true;
-		else if (!is_behind_all_logs(w, h) && !has_damage_ahead(w, h))
+		else if (!is_behind_all_logs(w, h) && !has_damage_ahead(w, h) &&
+				 !is_stuck_before_standing(w, h))
 			return false;
 	}
 	return any_differs;
