@@ -51,7 +51,7 @@ typedef struct Command
 
 /* Returns the last option of this name, or NULL. */
 static DefElem *
-find_option(List *options, const char *name)
+last_option(List *options, const char *name)
 {
 	DefElem    *found = NULL;
 	ListCell   *cell;
@@ -65,7 +65,7 @@ find_option(List *options, const char *name)
 static bool
 is_on(List *options, const char *name)
 {
-	DefElem    *option = find_option(options, name);
+	DefElem    *option = last_option(options, name);
 
 	return option != NULL && defGetBoolean(option);
 }
@@ -321,7 +321,7 @@ repeat_reindex(Command *command, const ReindexStmt *stmt)
 {
 	ListCell   *cell;
 
-	if (find_option(stmt->params, "tablespace") != NULL)
+	if (last_option(stmt->params, "tablespace") != NULL)
 		command->obstacle = "Each node has its own tablespaces.";
 	foreach(cell, reindexed(stmt))
 		if (stmt->kind == REINDEX_OBJECT_INDEX)
