@@ -49,7 +49,7 @@
 
 /* ---- used by pg/conflict/bfabort.c and pg/conflict/beside_prepared.c ---- */
 #if PG_VERSION_NUM >= 170000
-#define MgProcBackendId(proc)	GetNumberFromPGProc(proc)
+#define MgProcBackendId(proc)	((int) GetNumberFromPGProc(proc))
 #define MgLockLxid(instance)	((instance)->vxid.localTransactionId)
 #define MgLockBackend(instance)	((instance)->vxid.procNumber)
 #define MgLockIsOf(instance, proc)	((instance)->vxid.procNumber == (proc)->vxid.procNumber && MgLockLxid(instance) == MgProcLxid(proc))
