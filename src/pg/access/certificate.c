@@ -19,7 +19,9 @@
 #include "pg/access/certificate.h"
 #include "pg/access/secret_file.h"
 #include "pg/config/files.h"
+#include "pg/config/validate.h"
 #include "pg/util/clock.h"
+#include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/run_as.h"
 #include "sst/login.h"
@@ -177,8 +179,19 @@ count_default_files(const List *config)
 		(strcmp(mgrepl_config_string(config, "ssl_key_file"), KEY_FILE) == 0);
 }
 
+/* Logs the reason of a failure, as secure_initialize() does. */
+static bool
+can_load_in_new_process(const char *cert, const char *key)
+{
+	const char *problem = mgrepl_config_tls_problem(cert, key);
+
+	if (problem != NULL)
+		ereport(LOG, (errmsg("mgrepl: the test of TLS has failed: %s", problem)));
+	return problem == NULL;
+}
+
 /*
- * Loads the files and the other TLS settings into this process, as a reload of the postmaster does.
+ * Loads the files and the other TLS settings, as a reload of the postmaster does.
  * With "ssl = on", an error in them would prevent the next start.
  */
 static bool
@@ -186,6 +199,8 @@ can_load(const char *cert, const char *key)
 {
 	volatile bool is_usable = false;
 
+	if (!MG_CHILD_CAN_LOAD_TLS)
+		return can_load_in_new_process(cert, key);
 	MG_RUN_WITH_SETTINGS(0);
 	{
 		MG_RUN_ASSIGN(ssl_cert_file, unconstify(char *, cert));

@@ -59,6 +59,7 @@ typedef struct Trial
 {
 	const List *auto_conf;
 	const char *changed;		/* the name of a setting, or NULL */
+	const List *forced;			/* these override all files and arguments */
 	const List *config;			/* all files and arguments together */
 	TimestampTz until;
 	long		memory_mb;
@@ -121,6 +122,12 @@ add_arguments(mg_program *program, const Trial *trial, const char *stub)
 
 		if (path[0] != '\0' && !is_absolute_path(path))
 			mg_program_add(program, "--%s=%s/%s", tls_paths[i], DataDir, path);
+	}
+	foreach(cell, trial->forced)
+	{
+		const ConfigVariable *item = lfirst(cell);
+
+		mg_program_add(program, "--%s=%s", item->name, item->value);
 	}
 	mg_program_add(program, "-D%s", stub);
 	mg_program_add(program, "--data_directory=%s", stub);
@@ -234,7 +241,7 @@ check_slots(const Trial *trial)
 	return NULL;
 }
 
-/* Takes auto_conf and changed, and fills in the other fields. */
+/* Takes auto_conf, changed and forced, and fills in the other fields. */
 static void
 run_trial(Trial *trial)
 {
@@ -288,6 +295,37 @@ mgrepl_config_trial(const List *auto_conf)
 
 	run_trial(&trial);
 	return trial.problem;
+}
+
+static const char *
+in_data_directory(const char *path)
+{
+	return is_absolute_path(path) ? path : psprintf("%s/%s", DataDir, path);
+}
+
+const char *
+mgrepl_config_tls_problem(const char *cert, const char *key)
+{
+	List	   *auto_conf = mgrepl_config_read(PG_AUTOCONF_FILENAME, ERROR);
+	List	   *forced = mgrepl_config_put(NIL, "ssl", "on");
+	Trial		with = {.auto_conf = auto_conf,.changed = "ssl"};
+	Trial		without = with;
+
+	forced = mgrepl_config_put(forced, "ssl_cert_file", in_data_directory(cert));
+	with.forced = mgrepl_config_put(forced, "ssl_key_file", in_data_directory(key));
+	run_trial(&with);
+	if (with.problem == NULL)
+		return NULL;
+
+	without.forced = mgrepl_config_put(NIL, "ssl", "off");
+	run_trial(&without);
+	if (without.problem != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_CONFIG_FILE_ERROR),
+				 errmsg("could not test TLS, because the server would not start: %s",
+						without.problem),
+				 errhint("Correct the configuration.")));
+	return with.problem;
 }
 
 /* The settings that need resources of the machine are per-node, so those are not checked. */

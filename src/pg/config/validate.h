@@ -33,4 +33,10 @@ extern const char *mgrepl_config_start_problem(const List *auto_conf, const char
 /* The same without a test of the machine's addresses, paths and huge pages. */
 extern const char *mgrepl_config_trial(const List *auto_conf);
 
+/*
+ * Returns why the server would not start with TLS and these files, or NULL.  Raises an error if it
+ * would not start without TLS either.  It runs the same program.
+ */
+extern const char *mgrepl_config_tls_problem(const char *cert, const char *key);
+
 #endif							/* MGREPL_CONFIG_VALIDATE_H */

@@ -1098,6 +1098,12 @@ MgPidOfProcNumber(ProcNumber number)
 /* Can the condition of COPY FROM name a system column? */
 #define MG_COPY_ALLOWS_SYSTEM_COLUMNS	(PG_VERSION_NUM < 190000)
 
+/*
+ * Can a child of the postmaster call secure_initialize()?  Since 19, it deletes the memory context
+ * of the previous call.  A child has freed the postmaster's, and may use that memory for another.
+ */
+#define MG_CHILD_CAN_LOAD_TLS	(PG_VERSION_NUM < 190000)
+
 /* ---- hash tables ---- */
 #if PG_VERSION_NUM >= 190000
 #define MgShmemInitHash(name, n, info, flags)	ShmemInitHash(name, n, info, flags)
