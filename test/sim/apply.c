@@ -130,6 +130,20 @@ is_damaged(const world *w, const sim_host *h)
 	return stuck != 0 && stuck <= w->n_history && (w->history[stuck].damaged >> h->index & 1) != 0;
 }
 
+/* Has the core delivered an outcome that names this host, and is that effect still queued? */
+static bool
+has_loss_queued(const sim_host *h)
+{
+	for (size_t i = 0; i < h->replica.fx.n; i++)
+	{
+		const mg_effect *e = &h->replica.fx.list[i];
+
+		if (e->type == MG_FX_DELIVER && e->kind == MG_DELIVER_OUTCOME && e->lost)
+			return true;
+	}
+	return false;
+}
+
 /* The core says that it differs: because of damage, or of a seqno that stands and that its owner cannot apply. */
 static void
 follow_core(world *w, sim_host *h)
@@ -138,6 +152,8 @@ follow_core(world *w, sim_host *h)
 
 	if (s->differs || !mg_node_differs(h->node))
 		return;
+	if (has_loss_queued(h))
+		return;					/* from recovery; apply_outcome() follows in this round */
 	if (is_damaged(w, h))
 		w->sum.damaged_members++;
 	else if (s->stuck == 0 || s->stuck > w->n_history || !w->history[s->stuck].decided || w->history[s->stuck].aside)
