@@ -170,6 +170,9 @@ rules_round(world *w, sim_host *h)
 static bool
 in_flight(const sim_host *h, const sim_client *c)
 {
+	/* The core will refuse it.  If it were ordered below the floor, client_verdict() would fail. */
+	if (c->queued && mg_node_differs(h->node))
+		return false;
 	return (mg_trx_is_undecided(c->slot) || c->slot == MG_TRX_ABANDONED) && !c->delivered && client_is_held(h, c);
 }
 

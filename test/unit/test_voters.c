@@ -54,6 +54,37 @@ a_needed_member_that_differs_keeps_room_for_views(void **state)
 	world_free(w);
 }
 
+static void
+a_needed_member_that_differs_keeps_no_joiner_out(void **state)
+{
+	world	   *w = three_members(seed_of_run());
+
+	(void) state;
+	settle(w, 3);
+	feed(w, 0, &(mg_input) {.type = MG_IN_QUORUM,.flags = MG_QUORUM_VOTERS});
+	run(w, 400, 0);
+	differs(w, 1);
+	differs(w, 2);
+	for (int k = 0; k < 10; k++)
+	{
+		submit_now(w, 0);
+		run(w, 200, 0);
+	}
+	assert_int_equal(mg_node_view(w->h[0].node)->n, 2);
+	assert_true(w->h[0].committed >= w->h[2].committed + 10);
+
+	/* The leader's log is damaged, and node 1 returns with a copy of the leader's data. */
+	feed(w, 0, &(mg_input) {.type = MG_IN_LOG_FIRST,.seqno = w->h[2].committed + 5});
+	w->h[1].hangs = false;
+	node_start(w, 1, w->h[0].committed, true);
+	join(w, 1, "host:100");
+	run(w, 8000, 0);
+	assert_int_equal(w->h[1].snapshots, 0);
+	assert_int_equal(mg_node_get_state(w->h[1].node), MG_STATE_SYNCED);
+	assert_int_equal(mg_node_get_state(w->h[2].node), MG_STATE_INCONSISTENT);
+	world_free(w);
+}
+
 /* As after a restart with a recycled log. */
 static void
 forget_earlier_epochs(mg_node *node)
@@ -391,6 +422,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_needed_member_that_differs_keeps_room_for_views),
+		cmocka_unit_test(a_needed_member_that_differs_keeps_no_joiner_out),
 		cmocka_unit_test(data_that_no_log_can_verify_is_kept),
 		cmocka_unit_test(a_lost_identity_gives_no_minority_the_quorum),
 		cmocka_unit_test(half_of_the_votes_waits_for_a_returning_member),

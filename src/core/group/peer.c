@@ -587,12 +587,20 @@ mg_put_payload_except(mg_node *node, uint32_t omitted, const mg_pending *p)
 	mg_send_frames(node);
 }
 
-/* The lowest last_seen that this node may still send. */
+/*
+ * The lowest last_seen that this node may still send.
+ *
+ * A member whose data differs commits nothing and takes no new submission, but stays while its
+ * vote is needed.  It must not hold the floor at its data: the joiner that would relieve it needs
+ * the leader's log from the floor on, even after a state transfer.
+ */
 mg_seqno
 mg_min_seen(mg_node *node)
 {
 	mg_seqno	low = node->committed;
 
+	if (node->differs && node->delivered > low)
+		low = node->delivered;
 	if (node->seen_to_come < low)
 		low = node->seen_to_come;
 	for (uint32_t i = 0; i < node->n_uploads; i++)
