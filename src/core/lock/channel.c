@@ -17,6 +17,8 @@ queued(const mg_lock_channel *c)
 static uint64_t
 window_end(const mg_lock_channel *c)
 {
+	if (c->is_held)
+		return c->sent;
 	return queued(c) < c->acked + WINDOW ? queued(c) : c->acked + WINDOW;
 }
 
@@ -54,7 +56,7 @@ mg_lock_channel_is_due(mg_lock_channel *c, int64_t now_us, int64_t heartbeat_us)
 bool
 mg_lock_channel_can_wait(const mg_lock_channel *c)
 {
-	if (queued(c) - c->sent >= ACK_EVERY)
+	if (c->is_held || queued(c) - c->sent >= ACK_EVERY)
 		return false;
 	for (uint64_t i = c->sent; i < queued(c); i++)
 	{

@@ -32,6 +32,7 @@ typedef struct mg_lock_channel
 	bool		overflown;		/* an operation did not fit, so the session must end */
 	uint32_t	n_claims;		/* of a member: the most locks that it has had in this session */
 	bool		due;			/* send a message in this round */
+	bool		is_held;		/* messages carry no operations at present */
 	int64_t		sent_us;
 
 	mg_lock_ops out;

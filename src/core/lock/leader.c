@@ -572,6 +572,21 @@ account_for_locks(mg_node *node, session *s)
 	return true;
 }
 
+/*
+ * Until a veto is delivered, no member may learn that the table has dropped those locks.  It could
+ * otherwise take them without a request, for example in a scope that it keeps.  Returns true if a
+ * veto is pending.
+ */
+static bool
+hold_for_vetoes(mg_node *node)
+{
+	bool		is_pending = mg_veto_is_pending(node, MG_GUARD_LOCKS);
+
+	for (int i = 0; i < MG_LOCK_MEMBERS; i++)
+		node->locks.leader->sessions[i].channel.is_held = is_pending;
+	return is_pending;
+}
+
 void
 mg_lock_leader_round(mg_node *node, mg_buf *to_self)
 {
@@ -600,7 +615,8 @@ mg_lock_leader_round(mg_node *node, mg_buf *to_self)
 	}
 	if (leader->table == NULL)
 		return;
-	plain_open = plain_open && !mg_veto_is_pending(node, MG_GUARD_LOCKS);
+	if (hold_for_vetoes(node))
+		plain_open = false;
 	confirm_leadership(node);
 	if (!opens_soon)
 		mg_lock_table_deny_fenced(leader->table);

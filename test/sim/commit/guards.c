@@ -9,6 +9,8 @@
  */
 #include "sim/commit/guards.h"
 
+#include <inttypes.h>
+
 #include "core/group/group.h"
 #include "core/keytable.h"
 
@@ -100,6 +102,8 @@ guards_note_double_lock(world *w, int a, uint64_t a_resets, int b, uint64_t b_re
 {
 	struct sim_guards *g = w->guards;
 
+	TRACE(w, a, "gets a lock that %s holds, at seqno %" PRIu64, w->hosts[b].name,
+		  w->n_history);
 	w->sum.double_locks++;
 	if (g->n_doubles < DOUBLES_MAX)
 		g->doubles[g->n_doubles++] = (double_lock) {
@@ -195,6 +199,7 @@ guards_publish(world *w, const sim_host *h)
 
 		if (guard == MG_GUARD_LOCKS && status.vetoed != x->vetoes[guard].vetoed)
 		{
+			TRACE(w, h->index, "its locks are vetoed at seqno %" PRIu64, status.vetoed);
 			x->losses++;
 			x->awaits_reset = status.awaits_reset;
 		}

@@ -120,6 +120,33 @@ a_grant_covers_a_writeset_that_flow_control_delays(void **state)
 	world_free(w);
 }
 
+/* A member that learns of the end of a strong table lock takes weak ones without a request. */
+static void
+no_member_learns_of_a_dropped_lock_before_its_veto(void **state)
+{
+	world	   *w = three_members(seed_of_run());
+	const mg_lock_channel *channel = &w->h[WAITER].node->locks.channel;
+	uint64_t	received;
+
+	(void) state;
+	settle(w, w->n);
+	send_op(w, HOLDER, (mg_lock_op) {
+		.type = MG_LOCK_ACQUIRE,.kind = MG_LOCK_TABLE,.mode = MG_LOCK_EXCLUSIVE,
+			.flags = MG_LOCK_LAST,.table = 4,.key = 4,.tag = 1
+	});
+	serve(w, SECOND / 2);
+	received = channel->received;
+
+	w->h[WAITER].muted = true;
+	crash_in_commit(w, SECOND / 100);
+	assert_int_equal(channel->received, received);
+
+	w->h[WAITER].muted = false;
+	run(w, SECOND / 2);
+	assert_true(channel->received > received);
+	world_free(w);
+}
+
 /* The other nodes would wait for its fence. */
 static void
 a_crashed_waiter_gets_no_advisory_lock(void **state)
@@ -241,6 +268,7 @@ main(void)
 		cmocka_unit_test(a_grant_covers_a_writeset_without_a_quorum),
 		cmocka_unit_test(a_grant_covers_a_writeset_that_is_read_after_the_loss_of_the_link),
 		cmocka_unit_test(a_grant_covers_a_writeset_that_flow_control_delays),
+		cmocka_unit_test(no_member_learns_of_a_dropped_lock_before_its_veto),
 		cmocka_unit_test(a_crashed_waiter_gets_no_advisory_lock),
 		cmocka_unit_test(a_waiter_gets_its_lock_if_the_link_returns_at_once),
 		cmocka_unit_test(a_request_in_parts_is_sent_once),
