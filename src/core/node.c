@@ -925,6 +925,10 @@ mg_node_log_needed(const mg_node *node)
 
 	if (node->differs && node->self != 0)
 		return 0;				/* it gives no snapshot: a node with the right data may have no other way in */
+
+	/* It waits for admission, and has read only its log's end.  A forced bootstrap needs more. */
+	if (node->self == 0 && node->state == MG_STATE_PRIMARY)
+		return 0;
 	if (node->pinned != 0 && node->pinned < low)
 		low = node->pinned;
 	for (int i = 0; i < node->n_peers; i++)
