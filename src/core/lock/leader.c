@@ -587,6 +587,16 @@ hold_for_vetoes(mg_node *node)
 	return is_pending;
 }
 
+/* A view without a member ends its locks only when delivered.  A new leader does not know them. */
+static bool
+awaits_departure(const mg_node *node)
+{
+	for (const mg_member *m = node->view.members; m < node->view.members + node->view.n; m++)
+		if (m->role == MG_ROLE_DATA && mg_view_find(&node->latest, m->id) < 0)
+			return true;
+	return false;
+}
+
 void
 mg_lock_leader_round(mg_node *node, mg_buf *to_self)
 {
@@ -615,7 +625,7 @@ mg_lock_leader_round(mg_node *node, mg_buf *to_self)
 	}
 	if (leader->table == NULL)
 		return;
-	if (hold_for_vetoes(node))
+	if (hold_for_vetoes(node) || awaits_departure(node))
 		plain_open = false;
 	confirm_leadership(node);
 	if (!opens_soon)
