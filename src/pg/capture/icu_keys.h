@@ -19,7 +19,10 @@ extern bool mgrepl_icu_keys_concern(Oid type, Oid collation);
 /* Call when the transaction computes such a hash. */
 extern void mgrepl_icu_keys_note(void);
 
-/* Could another member compute one of this transaction's hashes differently?  Can wait briefly. */
+/*
+ * Returns true if another member could compute one of this transaction's hashes differently.  Waits
+ * up to two seconds if this node has yet to learn the members' versions of ICU.
+ */
 extern bool mgrepl_icu_keys_may_differ(void);
 
 /* Call when the writeset is closed.  Adds the key if the transaction needs it. */

@@ -241,7 +241,10 @@ check_slots(const Trial *trial)
 	return NULL;
 }
 
-/* Takes auto_conf, changed and forced, and fills in the other fields. */
+/*
+ * Tests whether a server would start with the trial's configuration, and sets "problem" if not.
+ * The caller has set "auto_conf", "changed" and "forced".
+ */
 static void
 run_trial(Trial *trial)
 {

@@ -117,7 +117,7 @@ extern void mgrepl_tasks_client_ends(void);
 
 /* ---- the worker of MG_LANE_STORAGE ---- */
 
-/* The process ID of the last such worker, which may have exited */
+/* Set and return the process ID of the last worker of this lane.  That process may have exited. */
 extern void mgrepl_tasks_set_worker(int pid);
 extern int	mgrepl_tasks_get_worker(void);
 

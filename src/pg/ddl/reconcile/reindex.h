@@ -18,7 +18,10 @@
  */
 extern void mgrepl_ddl_drop_left_over(Oid table, LOCKMODE mode);
 
-/* Has the table such an index?  Without a lock, it can belong to a running REINDEX. */
+/*
+ * Returns true if the table has an invalid copy of an index from REINDEX CONCURRENTLY.  Unless the
+ * caller has locked the table, that command may still be running.
+ */
 extern bool mgrepl_ddl_has_left_over(Oid table);
 
 /*
