@@ -97,11 +97,25 @@ call_vacuum(Oid table, bool is_vacuum, List *options)
 	ExecVacuum(make_parsestate(NULL), stmt, true);
 }
 
-/* PostgreSQL skips a dropped table. */
+/*
+ * Call with a lock on the table.  Since the request, the table can have been dropped or, before
+ * PostgreSQL 16, turned into a view.
+ */
+static bool
+is_still_table(Oid table)
+{
+	char		kind = get_rel_relkind(table);
+
+	return kind != '\0' && kind != RELKIND_VIEW;
+}
+
 static bool
 analyze(const MgTask *task, MgTaskRun *run)
 {
 	announce(run, "ANALYZE", task->key.relid);
+	LockRelationOid(task->key.relid, ShareUpdateExclusiveLock);
+	if (!is_still_table(task->key.relid))
+		return true;
 	mgrepl_session_override("default_statistics_target", psprintf("%d", task->request.target));
 	call_vacuum(task->key.relid, false, NIL);
 	return true;
@@ -120,9 +134,9 @@ vacuum_table(const MgTask *task, MgTaskRun *run)
 		return true;
 	if (!ConditionalLockRelationOid(table, ShareUpdateExclusiveLock))
 		return false;
-	rel = try_relation_open(table, NoLock);
-	if (rel == NULL)
+	if (!is_still_table(table))
 		return true;
+	rel = relation_open(table, NoLock);
 	lock = rel->rd_lockInfo.lockRelId;
 	relation_close(rel, NoLock);
 	use_owner_path(table);

@@ -170,6 +170,20 @@ $c->sql(3, 'SELECT mgrepl.desync(false)');
 $c->wait_maintained;
 like(vacuums('other'), qr/ 1$/, '... and runs it afterwards');
 
+if ($c->major < 16)
+{
+	my $log = -s $c->node(3)->logfile;
+
+	$c->sql(3, 'SELECT mgrepl.desync(true)');
+	$c->sql(1, 'CREATE TABLE becomes (a int); VACUUM becomes;
+		CREATE RULE "_RETURN" AS ON SELECT TO becomes DO INSTEAD SELECT 1 AS a');
+	$c->settle;
+	$c->sql(3, 'SELECT mgrepl.desync(false)');
+	$c->wait_maintained;
+	unlike(slurp_file($c->node(3)->logfile, $log),
+		qr/WARNING/, 'a table that has become a view meanwhile is skipped silently');
+}
+
 is(rebuilt_on('job_pkey', sub { run_and_wait(2, 'REINDEX TABLE CONCURRENTLY job') }),
 	'2', 'a job that runs on a second node is not repeated again');
 $c->sql(1, 'INSERT INTO job SELECT generate_series(101, 5000); DELETE FROM job WHERE id > 100');
