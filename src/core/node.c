@@ -363,6 +363,19 @@ own_life_is_known(const mg_node *node)
 		(m >= 0 && node->view.members[m].life == node->life && node->committed >= node->view.id);
 }
 
+/*
+ * An answer, or a won election, proves nothing once the leader has been out of reach.  A node that
+ * does not serve yet must then ask again, as one does that leaves the primary component.
+ */
+static void
+expire_answer(mg_node *node)
+{
+	if (node->self != 0 && node->probe == 0 &&
+		(node->state == MG_STATE_NON_PRIMARY || node->state == MG_STATE_JOINED) &&
+		!mg_leader_is_there(node))
+		mg_want_answer(node);
+}
+
 /* Is the primary component there, and this node level with it? */
 static void
 watch_primary(mg_node *node)
@@ -437,6 +450,7 @@ round_work(mg_node *node)
 	if (node->committed >= node->delivered)
 		node->commit_us = node->now_us;
 
+	expire_answer(node);
 	join_is_done(node);
 	watch_primary(node);
 

@@ -847,16 +847,24 @@ check_knowledge(world *w, sim_host *h)
 	}
 }
 
-/* Do more than half of those that count have the entry on disk, or stand for it? */
+/*
+ * Must every later leader have the entry?  That holds if more than half of the voters have it on
+ * disk or stand for it.  It also holds if all data members have it, because only they can lead.
+ */
 static bool
 majority_has(world *w, sim_host *h, mg_seqno s)
 {
 	const mg_view *view = &h->node->latest;
 	uint64_t	all = 0;
 	uint64_t	yes = 0;
+	uint64_t	data = 0;
+	uint64_t	yes_data = 0;
 
 	for (uint32_t m = 0; m < mg_view_size(view); m++)
+	{
 		all += view->members[m].weight;
+		data += view->members[m].role == MG_ROLE_DATA ? view->members[m].weight : 0;
+	}
 	for (int i = 0; i < w->n; i++)
 	{
 		sim_host   *o = &w->hosts[i];
@@ -864,9 +872,12 @@ majority_has(world *w, sim_host *h, mg_seqno s)
 
 		if (m >= 0 && (o->role == MG_ROLE_DATA ? o->log.flushed >= s && log_has(&o->log, s) && log_at(&o->log, s)->hash == log_at(&h->log, s)->hash :
 					   mg_node_stands_for(o->node) >= s))
+		{
 			yes += view->members[m].weight;
+			yes_data += o->role == MG_ROLE_DATA ? view->members[m].weight : 0;
+		}
 	}
-	return yes * 2 > all;
+	return yes * 2 > all || (data > 0 && yes_data == data);
 }
 
 /* What a node takes for agreed somebody has delivered, or could: a leader that is out leaves that to the others. */

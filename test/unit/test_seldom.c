@@ -750,6 +750,34 @@ a_leader_that_commits_nothing_hands_over(void **state)
 	world_free(w);
 }
 
+static void
+an_answer_that_has_waited_in_a_queue_does_not_count(void **state)
+{
+	world	   *w = three_members(seed_of_run() + 14000);
+	mg_node    *asker = w->h[2].node;
+	int64_t		release_us = w->now + 4 * asker->config.suspect_us;
+	uint64_t	question;
+
+	/* The node misses its leader and asks.  The answer stays in a queue, and nothing follows it. */
+	(void) state;
+	while (asker->probe == 0 || asker->probe_first_us == 0 || w->now < asker->probe_first_us + 20000)
+	{
+		assert_true(w->now < release_us);
+		for (int f = 0; f < w->n_frames; f++)
+			if (w->frames[f].to == 2 && w->frames[f].at_us < release_us)
+				w->frames[f].at_us = release_us + (int64_t) w->frames[f].order;
+		world_step(w, 50, 0);
+	}
+	w->h[2].cut = true;
+	question = asker->probe;
+	while (w->now < release_us + (int64_t) w->orders)
+		world_step(w, 50, 0);
+	assert_int_not_equal(asker->probe, 0);
+	assert_int_not_equal(asker->probe, question);
+	assert_int_equal(mg_node_get_state(asker), MG_STATE_NON_PRIMARY);
+	world_free(w);
+}
+
 int
 main(void)
 {
@@ -777,6 +805,7 @@ main(void)
 		cmocka_unit_test(who_alone_does_not_hear_the_leader_disturbs_nobody),
 		cmocka_unit_test(a_change_of_members_that_is_cut_off_counts_no_more),
 		cmocka_unit_test(of_two_joiners_with_one_name_one_comes_in),
+		cmocka_unit_test(an_answer_that_has_waited_in_a_queue_does_not_count),
 	};
 
 	cmocka_set_test_filter(getenv("MG_TEST"));	/* one alone, by its name */

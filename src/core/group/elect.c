@@ -414,7 +414,7 @@ void
 mg_want_answer(mg_node *node)
 {
 	node->probe = mg_new_probe(node);
-	node->probe_us = 0;
+	node->probe_us = node->probe_first_us = 0;
 }
 
 void
@@ -450,7 +450,11 @@ mg_probe_tick(mg_node *node)
 		return;
 	node->probe_us = node->now_us;
 	if (node->probe != 0)
+	{
+		if (node->probe_first_us == 0)
+			node->probe_first_us = node->now_us;
 		mg_put_probe(node, l, node->probe, false);
+	}
 	if (view_has_old_sql_address(node))
 		put_vote_request(node, l, node->promised, MG_VOTE_ASKING);
 }
@@ -714,7 +718,13 @@ mg_on_probe(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r)
 		return;
 	if (answer)
 	{
-		if (number == node->probe && fh->member == node->leader)
+		if (node->probe == 0 || number != node->probe || fh->member != node->leader)
+			return;
+
+		/* The answer can have waited in a queue while the leader evicted this node. */
+		if (node->now_us - node->probe_first_us >= mg_suspect_us(node, &node->peers[i]))
+			mg_want_answer(node);
+		else
 			node->probe = 0;
 	}
 	else if (node->leading && mg_member_is_over(node, fh->member))

@@ -524,6 +524,7 @@ struct mg_node
 	int64_t		leader_missed_us;	/* when a member of the leader's segment last asked for votes */
 	uint64_t	probe;			/* the leader has to answer this before the node is in the primary component (again), 0: nothing */
 	int64_t		probe_us;		/* when it was asked last, 0: not yet */
+	int64_t		probe_first_us; /* when this number was first sent, 0: not yet */
 	int64_t		no_leader_us;	/* since when there is none, 0: there is one */
 	mg_vote_kind electing;
 	uint64_t	elect_epoch;
