@@ -1,7 +1,8 @@
 /*
  * pg/capture/bypass.h - refuses a transaction that has written replicated rows without capture.
  *
- * C code can write to a table without firing its triggers.  Such rows would exist on one node only.
+ * C code can write to a table without its access method's callbacks and without its triggers, as
+ * simple_heap_insert() does.  Such rows would exist on one node only.
  */
 #ifndef MGREPL_CAPTURE_BYPASS_H
 #define MGREPL_CAPTURE_BYPASS_H

@@ -1,12 +1,8 @@
 /*
  * pg/capture/capture.c - rows and statements into the open writeset of this backend.
  *
- * Rows arrive from an AFTER ROW trigger, so neither arrival nor command id is
- * the order in which they changed: AFTER triggers fire at the end of the
- * statement, and what a BEFORE trigger changes has a higher command id than the
- * row that fired it although it happened before.  Nothing is ordered here.
- * Each event notes its ordinal (pg/writeset/write_order.h) and the addresses of the row's
- * versions, by which pg/capture/emit.c sorts and links the events.
+ * Rows arrive from pg/capture/written.c.  Each event notes the addresses of the row's versions, by
+ * which pg/capture/emit.c links the events.
  *
  * Savepoints: nothing happens when a subtransaction starts.  The first change
  * captured at a nesting level notes where the writeset stood; a rollback of
@@ -60,20 +56,17 @@
 #include "pg/node/shmem.h"
 #include "pg/node/upgrade.h"
 #include "pg/nontable/large_object.h"
-#include "pg/nontable/sequence_unlogged.h"
 #include "pg/util/acting.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/run_as.h"
 #include "pg/util/xact_state.h"
-#include "pg/writeset/across.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/cost.h"
 #include "pg/writeset/custom_settings.h"
-#include "pg/writeset/ddl_inside.h"
-#include "pg/writeset/ddl_script.h"
 #include "pg/writeset/footprint.h"
 #include "pg/writeset/key_hash.h"
+#include "pg/writeset/late_rows.h"
 #include "pg/writeset/message_kinds.h"
 #include "pg/writeset/names.h"
 #include "pg/writeset/open_writeset.h"
@@ -82,9 +75,6 @@
 #include "pg/writeset/table_info.h"
 #include "pg/writeset/tree_keys.h"
 #include "pg/writeset/value.h"
-#include "pg/writeset/write_counts.h"
-
-PG_FUNCTION_INFO_V1(mgrepl_capture_row);
 
 /* ---- beginning, savepoints, end ---- */
 
@@ -179,8 +169,6 @@ mgrepl_capture_statement(const char *sql)
 	mgrepl_ddl_require_readable(sql);
 	mgrepl_large_object_settle();	/* it may be about them */
 	mgrepl_capture_prepare();
-	if (mgrepl_across_holds_names())
-		mgrepl_value_tell_named();
 	mg_buf_reset(&body);
 	blanks = mgrepl_ddl_encode(&body, sql);
 	mgrepl_open_begin_event();
@@ -358,7 +346,9 @@ announce(MgRelInfo *info, Relation rel, bool only_locks)
 		mgrepl_value_keys_describe(info, rel);
 
 	mgrepl_open_make_room((void **) &mgrepl_open.tables, mgrepl_open.at.n_tables, &mgrepl_open.cap_tables, sizeof(MgAnnounced));
-	mgrepl_open.tables[mgrepl_open.at.n_tables] = (MgAnnounced) {.current = info,.info = *info,.storage = storage};
+	mgrepl_open.tables[mgrepl_open.at.n_tables] = (MgAnnounced) {
+		.current = info,.info = *info,.storage = storage,.is_late = mgrepl_rows_are_late(rel)
+	};
 	mgrepl_open_begin_event();
 	mgrepl_open_put_body(&body);
 	mgrepl_open_end_event(MG_EVENT_RELATION, number, (flags & MG_RELATION_BARRIER) != 0 ? MG_LOCAL_BARRIER : 0, NULL, NULL);
@@ -576,28 +566,39 @@ add_row(mg_event_type type, const MgRowChange *change, uint8 flags,
 		mgrepl_open.by_content = true;
 }
 
+/* Returns the header of a stored row version, or NULL if its table access method has none. */
+static HeapTupleHeader
+header_of(TupleTableSlot *row)
+{
+	return TTS_IS_BUFFERTUPLE(row) ? ExecFetchSlotHeapTuple(row, false, NULL)->t_data : NULL;
+}
+
 /* Was the row version made by this transaction? */
 static bool
-is_own_version(TupleTableSlot *slot, HeapTuple tuple)
+is_own_version(TupleTableSlot *row)
 {
+	HeapTupleHeader header = header_of(row);
+
 	/* Another table access method does not say: look for the version that this one replaces. */
-	if (!TTS_IS_BUFFERTUPLE(slot))
-		return true;
-	return TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetRawXmin(tuple->t_data));
+	return header == NULL || TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetRawXmin(header));
 }
 
 /* PostgreSQL marks the old version, so that whoever has waited for the row does not take it for deleted. */
 static bool
-has_moved(TupleTableSlot *slot, HeapTuple tuple)
+has_moved(TupleTableSlot *row)
 {
-	return TTS_IS_BUFFERTUPLE(slot) && HeapTupleHeaderIndicatesMovedPartitions(tuple->t_data);
+	HeapTupleHeader header = header_of(row);
+
+	return header != NULL && HeapTupleHeaderIndicatesMovedPartitions(header);
 }
 
 /* An update keeps a stronger lock that its transaction had on the old version. */
 static bool
-is_locked_for_update(TupleTableSlot *slot, HeapTuple tuple)
+is_locked_for_update(TupleTableSlot *row)
 {
-	return TTS_IS_BUFFERTUPLE(slot) && (tuple->t_data->t_infomask2 & HEAP_KEYS_UPDATED) != 0;
+	HeapTupleHeader header = header_of(row);
+
+	return header != NULL && (header->t_infomask2 & HEAP_KEYS_UPDATED) != 0;
 }
 
 static bool
@@ -621,14 +622,12 @@ capture_insert(MgRelInfo *info, TupleTableSlot *new)
 }
 
 static void
-capture_update(MgRelInfo *info, Relation rel, TriggerData *data)
+capture_update(MgRelInfo *info, Relation rel, TupleTableSlot *old, TupleTableSlot *new)
 {
-	TupleTableSlot *old = data->tg_trigslot;
-	TupleTableSlot *new = data->tg_newslot;
-	bool		own = is_own_version(old, data->tg_trigtuple);
+	bool		own = is_own_version(old);
 	uint64		old_number = ++mgrepl_open.rows;
 	MgRowChange change = {.info = info,.new = new,.number = ++mgrepl_open.rows};
-	bool		was_locked = is_locked_for_update(old, data->tg_trigtuple);
+	bool		was_locked = is_locked_for_update(old);
 
 	/*
 	 * After FOR UPDATE, the heap counts any update as one of the keys, and so must appliers.  An upsert or a BEFORE trigger
@@ -636,7 +635,7 @@ capture_update(MgRelInfo *info, Relation rel, TriggerData *data)
 	 */
 	bool		locks_keys = was_locked && mgrepl_is_transparent();
 
-	mgrepl_unsent_check_change(data, own);
+	mgrepl_unsent_check_change(rel, old, new, own);
 	change.was_own = own;
 
 	/* Appliers may see no change in a key that is changed twice, or is assigned its old value. */
@@ -653,17 +652,16 @@ capture_update(MgRelInfo *info, Relation rel, TriggerData *data)
 }
 
 static void
-capture_delete(MgRelInfo *info, TriggerData *data)
+capture_delete(MgRelInfo *info, Relation rel, TupleTableSlot *old)
 {
-	TupleTableSlot *old = data->tg_trigslot;
-	MgRowChange change = {.info = info,.old = old,.moved = has_moved(old, data->tg_trigtuple)};
-	bool		own = is_own_version(old, data->tg_trigtuple);
+	MgRowChange change = {.info = info,.old = old,.moved = has_moved(old)};
+	bool		own = is_own_version(old);
 
-	mgrepl_unsent_check_change(data, own);
+	mgrepl_unsent_check_change(rel, old, NULL, own);
 	change.was_own = own;
 	mgrepl_keys_delete(info->keys, old, ++mgrepl_open.rows);
 	if (info->n_identity == 0)
-		mgrepl_cost_note_search(data->tg_relation);
+		mgrepl_cost_note_search(rel);
 	add_row(MG_EVENT_DELETE, &change, own ? MG_LOCAL_OWN : 0, &old->tts_tid, NULL);
 }
 
@@ -699,84 +697,28 @@ check_pending(const MgRelInfo *info, Relation rel, TupleTableSlot *row)
 	}
 }
 
-static void (*partition_callback) (Oid partition) = NULL;
-
 void
-mgrepl_capture_watch_partitions(void (*callback) (Oid partition))
+mgrepl_capture_change(Relation rel, TupleTableSlot *old, TupleTableSlot *new)
 {
-	partition_callback = callback;
-}
+	MgRelInfo  *info = announced(rel, false);
 
-Datum
-mgrepl_capture_row(PG_FUNCTION_ARGS)
-{
-	TriggerData *data = (TriggerData *) fcinfo->context;
-	Relation	rel;
-	MgRelInfo  *info;
-
-	if (!CALLED_AS_TRIGGER(fcinfo) ||
-		!TRIGGER_FIRED_AFTER(data->tg_event) || !TRIGGER_FIRED_FOR_ROW(data->tg_event) ||
-		!data->tg_trigger->tgisinternal)	/* a user's own trigger would capture rows twice */
-		ereport(ERROR,
-				(errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
-				 errmsg("mgrepl.capture_row() can only be called by its own triggers")));
-
-	/* Without the library in all processes a write would stay on this node alone. */
-	mgrepl_require_loaded();
-	if (RelationIsPermanent(data->tg_relation))
-		mgrepl_write_counts_note(RelationGetRelid(data->tg_relation), data->tg_event);
-	if (mgrepl_ddl_inside.script && !mgrepl_is_applier && !mgrepl_replicate)
-		mgrepl_ddl_script_writes(RelationGetRelid(data->tg_relation));
-	if (mgrepl_is_applier)
-		mgrepl_ddl_refuse_rows_of_applier(data->tg_relation);
-	if (mgrepl_is_applier || !mgrepl_replicate)
-	{
-		if (RelationIsPermanent(data->tg_relation) && mgrepl_local_is_session())
-			mgrepl_local_note_rows(RelationGetRelid(data->tg_relation));
-		return PointerGetDatum(NULL);
-	}
-	if (!mgrepl_in_database())
-		return PointerGetDatum(NULL);
-	if (!mgrepl_clustered())
-	{
-		mgrepl_commit_outside();
-		return PointerGetDatum(NULL);
-	}
-
-	rel = data->tg_relation;
-	if (unlikely(partition_callback != NULL) && rel->rd_rel->relispartition)
-		partition_callback(RelationGetRelid(rel));
-	if (rel->rd_rel->relpersistence != RELPERSISTENCE_PERMANENT)
-		return PointerGetDatum(NULL);	/* ALTER TABLE ... SET UNLOGGED */
-	mgrepl_ddl_refuse_rows();
-	mgrepl_ddl_refuse_rows_of_altered(RelationGetRelid(rel));
-	if (!TRIGGER_FIRED_BY_DELETE(data->tg_event))
-		mgrepl_sequence_warn_unlogged(RelationGetRelid(rel));
-	if (unlikely(mgrepl_ddl_inside.trigger))
-		mgrepl_ddl_script_trigger_writes(RelationGetRelid(rel));
-
-	info = announced(rel, false);
 	mgrepl_conflict_note_write(info->relid, info->schema, info->name);
 
 	/* This comes first, because an index expression can cause the description to be replaced. */
 	if (IsolationIsSerializable())
-		mgrepl_value_keys_write(info->value_keys, rel, data->tg_trigslot,
-								TRIGGER_FIRED_BY_UPDATE(data->tg_event) ? data->tg_newslot : NULL);
-	if (!TRIGGER_FIRED_BY_DELETE(data->tg_event))
-		check_pending(info, rel, TRIGGER_FIRED_BY_INSERT(data->tg_event) ? data->tg_trigslot : data->tg_newslot);
-	if (TRIGGER_FIRED_BY_INSERT(data->tg_event))
-		capture_insert(info, data->tg_trigslot);
-	else if (TRIGGER_FIRED_BY_UPDATE(data->tg_event))
-		capture_update(info, rel, data);
+		mgrepl_value_keys_write(info->value_keys, rel, old != NULL ? old : new, old != NULL ? new : NULL);
+	if (new != NULL)
+		check_pending(info, rel, new);
+	if (old == NULL)
+		capture_insert(info, new);
+	else if (new == NULL)
+		capture_delete(info, rel, old);
 	else
-		capture_delete(info, data);
-	if (IsolationIsSerializable())
-	{
-		mgrepl_keys_serializable_write(info->keys, rel, data->tg_trigslot);
-		if (TRIGGER_FIRED_BY_UPDATE(data->tg_event))
-			mgrepl_keys_serializable_write(info->keys, rel, data->tg_newslot);
-	}
-	return PointerGetDatum(NULL);
+		capture_update(info, rel, old, new);
+	if (IsolationIsSerializable() && old != NULL)
+		mgrepl_keys_serializable_write(info->keys, rel, old);
+	if (IsolationIsSerializable() && new != NULL)
+		mgrepl_keys_serializable_write(info->keys, rel, new);
 }
 
 /* ---- locks ---- */
@@ -832,8 +774,7 @@ mgrepl_capture_locked_row(Relation rel, TupleTableSlot *row, mg_key_strength str
 	bool		counts_rows = info->n_identity == 0 && mgrepl_xact()->preparing;
 
 	/* Only FOR UPDATE is stronger than a change, so the order of other locks has no effect. */
-	change.locked_last = strength == MG_KEY_UPDATE &&
-		is_own_version(row, ExecFetchSlotHeapTuple(row, false, NULL)) &&
+	change.locked_last = strength == MG_KEY_UPDATE && is_own_version(row) &&
 		table_tuple_satisfies_snapshot(rel, row, SnapshotSelf);
 	if (mgrepl_keys_lock(info->keys, row, ++mgrepl_open.rows, strength) || may_be_undone || opens_table || counts_rows)
 		add_row(MG_EVENT_LOCK, &change, 0, NULL, NULL);
@@ -900,8 +841,7 @@ mgrepl_capture_untold(Relation rel, TupleTableSlot *row, bool gone)
 	if (gone)
 	{
 		change.old = row;
-		add_row(MG_EVENT_DELETE, &change, is_own_version(row, ExecFetchSlotHeapTuple(row, false, NULL)) ? MG_LOCAL_OWN : 0,
-				&row->tts_tid, NULL);
+		add_row(MG_EVENT_DELETE, &change, is_own_version(row) ? MG_LOCAL_OWN : 0, &row->tts_tid, NULL);
 	}
 	else
 	{

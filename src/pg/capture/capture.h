@@ -2,8 +2,8 @@
  * pg/capture/capture.h - the rows that a transaction changes, and their keys.
  *
  * One open writeset per backend, begun by the first captured change of a
- * transaction.  Rows arrive from an internal AFTER ROW trigger
- * (mgrepl.capture_row); what leaves is every change of each row (pg/capture/emit.c),
+ * transaction.  Rows arrive from pg/capture/written.h;
+ * what leaves is every change of each row (pg/capture/emit.c),
  * each value encoded by pg/writeset/value.h.  Rolled-back savepoints' events leave the
  * writeset.  Above mgrepl.capture_mem events go to a temporary file.  Keys stay
  * in memory: 8 bytes each.
@@ -37,7 +37,10 @@ extern void mgrepl_capture_statement(const char *sql);
 extern void mgrepl_capture_truncate_begins(const List *relids);
 extern void mgrepl_capture_truncated(const List *relids);
 
-/* One such row: a new one, or one that is gone. */
+/* A row that was inserted ("old" is NULL), updated or deleted ("new" is NULL), as it is stored. */
+extern void mgrepl_capture_change(Relation rel, TupleTableSlot *old, TupleTableSlot *new);
+
+/* A row that DDL has computed (pg/capture/contents.h): a new one, or one that is gone. */
 extern void mgrepl_capture_untold(Relation rel, TupleTableSlot *row, bool gone);
 
 /*
@@ -58,9 +61,6 @@ extern void mgrepl_capture_locks_begin(void);
 extern bool mgrepl_capture_finds_rows(Relation rel);
 extern void mgrepl_capture_locked_row(Relation rel, TupleTableSlot *row, mg_key_strength strength);
 extern void mgrepl_capture_locked_table(Relation rel, LOCKMODE mode);
-
-/* Makes this process's trigger call "callback" for each row of a partition. */
-extern void mgrepl_capture_watch_partitions(void (*callback) (Oid partition));
 
 /* End of the transaction, either way: forget everything.  Neither fails nor allocates. */
 extern void mgrepl_capture_reset(void);

@@ -1,8 +1,8 @@
 /*
  * pg/capture/emit.c - the open writeset on its way out.
  *
- * All changes are sent, in the order of their ordinals (pg/writeset/write_order.h), so that logical
- * decoding shows the same on every node.  The versions of one row form a chain by their addresses:
+ * All changes are sent, in the order in which they were captured, so that logical decoding shows
+ * the same on every node.  The versions of one row form a chain by their addresses:
  * an INSERT made its new one, an UPDATE replaced its old one by its new one, a DELETE ended its old
  * one.  Each later event of a chain names the one before it, and is never sent ahead of it.
  *
@@ -12,9 +12,7 @@
  *
  * How: two passes.  The first collects the addresses that own events replace;
  * the second finds the event that made each of them.  Chains do not cross a barrier: a
- * statement meets the rows as they were at its time.  One that came in the middle
- * of another statement is none to the tables that this one changes: their rows are
- * held back until the next one that is (pg/writeset/across.h).  Rows that the BEFORE trigger
+ * statement meets the rows as they were at its time.  Rows that the BEFORE trigger
  * of a TRUNCATE writes are captured after that statement, and do not go out if it removes them.
  *
  * Closing runs the same code without a destination, to learn the size.
@@ -27,7 +25,6 @@
 #include "access/htup_details.h"
 #include "access/relation.h"
 #include "access/tableam.h"
-#include "catalog/partition.h"
 #include "commands/trigger.h"
 #include "common/hashfn.h"
 #include "datatype/timestamp.h"
@@ -50,18 +47,14 @@
 #include "pg/capture/icu_keys.h"
 #include "pg/node/error.h"
 #include "pg/submit/reserved.h"
-#include "pg/writeset/across.h"
 #include "pg/writeset/capture_event.h"
-#include "pg/writeset/consumers.h"
 #include "pg/writeset/footprint.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/message_kinds.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/table_info.h"
-#include "pg/writeset/write_order.h"
 
 #define EMIT_CHUNK_BYTES		65536
-#define EMIT_WINDOWS			4
 
 /* ---- how much it may be ---- */
 
@@ -130,7 +123,6 @@ typedef struct MgRecord
 	mg_event_type type;
 	ItemPointerData old;
 	ItemPointerData new;
-	uint32		ordinal;
 	const uint8 *event;			/* header and body; good until the window moves */
 } MgRecord;
 
@@ -151,9 +143,8 @@ read_record(MgWindow *window, uint64 offset, uint32 ahead, MgRecord *record)
 	record->table = mg_load_u32(p);
 	record->flags = p[4];
 	record->type = (mg_event_type) p[MG_LOCAL_BYTES];
-	load_address(p + 8, &record->old);
-	load_address(p + 14, &record->new);
-	record->ordinal = mg_load_u32(p + 20);
+	load_address(p + MG_LOCAL_OLD, &record->old);
+	load_address(p + MG_LOCAL_NEW, &record->new);
 	record->event = p + MG_LOCAL_BYTES;
 }
 
@@ -190,23 +181,12 @@ typedef struct MgVersion
 	uint32		awaited_in;		/* the last pass that came to its replacement too early */
 } MgVersion;
 
-/* An event's place in the output */
-typedef struct MgPlace
-{
-	uint32		segment;
-	uint32		ordinal;
-	uint64		offset;
-	uint32		table;			/* of a row, as in MgRecord; 0 for another event */
-} MgPlace;
-
 /* Set when the writeset is closed; the memory is in mgrepl_writeset_cxt. */
 static struct
 {
 	HTAB	   *versions;		/* NULL: no chains */
 	bool		has_chains;
-	MgPlace    *places;			/* NULL: all events are sent as they were captured */
-	uint32		n_places;
-	uint32		pass;			/* counts the calls of put_sorted() */
+	uint32		pass;			/* counts the calls of put_chained() */
 }			plan;
 
 static void
@@ -248,20 +228,13 @@ mgrepl_capture_visit_rows(MgVisitRow visit, void *arg)
 			return;
 }
 
-/* In which segment the row goes out that has arrived in this one. */
-static inline uint32
-segment_of(const MgRecord *record, uint32 arrived)
-{
-	return mgrepl_across_last(mgrepl_open.tables[record->table - 1].storage, arrived);
-}
-
 /* A row, and not one that arrived after the TRUNCATE that has thrown it away. */
 static inline bool
-goes_out(const MgRecord *record, uint32 arrived)
+goes_out(const MgRecord *record, uint32 segment)
 {
 	const MgAnnounced *table = is_row(record->type) ? &mgrepl_open.tables[record->table - 1] : NULL;
 
-	return table != NULL && (table->emptied_at == 0 || segment_of(record, arrived) < table->emptied_from);
+	return table != NULL && (table->emptied_at == 0 || segment < table->emptied_from);
 }
 
 static void
@@ -277,18 +250,15 @@ find_chains(MgWindow *window)
 
 	for (int pass = 0; pass < 2; pass++)
 	{
-		uint32		arrived = 0;
+		uint32		segment = 0;
 		uint64		offset = 0;
 
 		while (next_record(window, &offset, &record))
 		{
-			uint32		segment;
-
 			if (record.flags & MG_LOCAL_BARRIER)
-				arrived++;
-			if (!goes_out(&record, arrived))
+				segment++;
+			if (!goes_out(&record, segment))
 				continue;
-			segment = segment_of(&record, arrived);
 			if (pass == 0 && (record.flags & MG_LOCAL_OWN))
 			{
 				MgVersionKey key;
@@ -310,89 +280,6 @@ find_chains(MgWindow *window)
 			}
 		}
 		CHECK_FOR_INTERRUPTS();
-	}
-}
-
-/* ---- order ---- */
-
-/* A barrier and the RELATION events have ordinal 0, so they precede the rows of their segment. */
-static int
-compare_places(const void *left, const void *right)
-{
-	const MgPlace *a = left;
-	const MgPlace *b = right;
-
-	if (a->segment != b->segment)
-		return a->segment < b->segment ? -1 : 1;
-	if (a->ordinal != b->ordinal)
-		return a->ordinal < b->ordinal ? -1 : 1;
-	return (a->offset > b->offset) - (a->offset < b->offset);
-}
-
-static void
-sort_events(MgWindow *window)
-{
-	uint32		arrived = 0;
-	MgRecord	record;
-
-	plan.places = MemoryContextAllocHuge(mgrepl_writeset_cxt, mgrepl_open.at.n_events * sizeof(MgPlace));
-	for (uint64 offset = 0; next_record(window, &offset, &record);)
-	{
-		CHECK_FOR_INTERRUPTS();
-		if (record.flags & MG_LOCAL_BARRIER)
-			arrived++;
-		if (!is_row(record.type))
-			plan.places[plan.n_places++] = (MgPlace) {arrived, record.ordinal, record.offset, 0};
-		else if (goes_out(&record, arrived))
-			plan.places[plan.n_places++] = (MgPlace) {segment_of(&record, arrived), record.ordinal, record.offset, record.table};
-	}
-	qsort(plan.places, plan.n_places, sizeof(MgPlace), compare_places);
-}
-
-/* Returns the root of the table's partition tree, or the table itself. */
-static Oid
-root_of(Oid relid)
-{
-	List	   *ancestors = get_partition_ancestors(relid);
-
-	return ancestors != NIL ? llast_oid(ancestors) : relid;
-}
-
-/*
- * Rows that are held back across a statement can be overtaken by those of another partition.  A
- * subscriber of the whole table could then find a key twice, or delete the wrong row.
- */
-static void
-require_order_within_tables(void)
-{
-	uint32		n_tables = mgrepl_open.at.n_tables;
-	Oid		   *roots = palloc(n_tables * sizeof(Oid));
-	uint32	   *tree_of = palloc(n_tables * sizeof(uint32));	/* first table with that root */
-	uint32	   *highest = palloc0(n_tables * sizeof(uint32));	/* ordinal sent, by tree */
-
-	for (uint32 i = 0; i < n_tables; i++)
-	{
-		roots[i] = root_of(mgrepl_open.tables[i].info.relid);
-		tree_of[i] = 0;
-		while (roots[tree_of[i]] != roots[i])
-			tree_of[i]++;
-	}
-	for (const MgPlace *place = plan.places; place < plan.places + plan.n_places; place++)
-	{
-		uint32		tree;
-
-		if (place->table == 0 || place->ordinal == 0)
-			continue;
-		tree = tree_of[place->table - 1];
-		if (place->ordinal < highest[tree])
-			ereport(ERROR,
-					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-					 errmsg("cannot replicate the changes to table \"%s\" in their order",
-							mgrepl_open.tables[place->table - 1].info.name),
-					 errdetail("A trigger or function has changed another partition and then "
-							   "executed DDL, and the database has a logical replication slot."),
-					 errhint("Run the DDL before or after the statement that changes the table.")));
-		highest[tree] = place->ordinal;
 	}
 }
 
@@ -528,7 +415,10 @@ put_link(MgSink *sink, const MgRecord *record, const MgVersion *old, MgVersion *
 	sink->n_events++;
 }
 
-/* If the ordinals contradict a chain, the later event waits and follows the earlier one directly. */
+/*
+ * A late row can be captured after its replacement (pg/writeset/late_rows.h).  The later event then
+ * waits, and follows the earlier one directly.
+ */
 static void
 put_in_chain(MgSink *sink, MgWindow *back, uint32 segment, MgRecord record)
 {
@@ -564,21 +454,6 @@ put_chains_message(MgSink *sink)
 	sink->n_events++;
 }
 
-/*
- * Returns the window that holds this offset, or else the next one in turn.  The rows of a statement
- * alternate with those of its triggers, which were captured at another place of the file.
- */
-static MgWindow *
-choose_window(MgWindow windows[EMIT_WINDOWS], uint32 *misses, uint64 offset)
-{
-	if (offset >= mgrepl_open.spilled)
-		return &windows[0];		/* is not used */
-	for (int i = 0; i < EMIT_WINDOWS; i++)
-		if (offset >= windows[i].at && offset <= windows[i].at + windows[i].len)
-			return &windows[i];
-	return &windows[(*misses)++ % EMIT_WINDOWS];
-}
-
 static void
 free_window(MgWindow *window)
 {
@@ -587,28 +462,27 @@ free_window(MgWindow *window)
 }
 
 static void
-put_sorted(MgSink *sink)
+put_chained(MgSink *sink)
 {
-	MgWindow	windows[EMIT_WINDOWS] = {0};
+	MgWindow	window = {0};
 	MgWindow	back = {0};
-	uint32		misses = 0;
+	uint32		segment = 0;
 	MgRecord	record;
 
 	plan.pass++;
 	if (plan.has_chains)
 		put_chains_message(sink);
-	for (const MgPlace *place = plan.places; place < plan.places + plan.n_places; place++)
+	for (uint64 offset = 0; next_record(&window, &offset, &record);)
 	{
-		read_record(choose_window(windows, &misses, place->offset), place->offset, EMIT_CHUNK_BYTES, &record);
-		if (!is_row(record.type) || !plan.has_chains)
+		CHECK_FOR_INTERRUPTS();
+		if (record.flags & MG_LOCAL_BARRIER)
+			segment++;
+		if (!is_row(record.type))
 			put_as_captured(sink, &record);
-		else
-			put_in_chain(sink, &back, place->segment, record);
-		if ((sink->n_events & 0x3fff) == 0)
-			CHECK_FOR_INTERRUPTS();
+		else if (goes_out(&record, segment))
+			put_in_chain(sink, &back, segment, record);
 	}
-	for (int i = 0; i < EMIT_WINDOWS; i++)
-		free_window(&windows[i]);
+	free_window(&window);
 	free_window(&back);
 }
 
@@ -618,9 +492,9 @@ put_events(MgSink *sink)
 	MgWindow	window = {0};
 	MgRecord	record;
 
-	if (plan.places != NULL)
+	if (mgrepl_open.chained)
 	{
-		put_sorted(sink);
+		put_chained(sink);
 		return;
 	}
 	for (uint64 offset = 0; next_record(&window, &offset, &record);)
@@ -706,19 +580,13 @@ mgrepl_capture_close(void)
 		mg_keys_normalize(mgrepl_open.keys, &mgrepl_open.at.n_keys);
 		mgrepl_open.n_sorted_keys = mgrepl_open.at.n_keys;
 		memset(&plan, 0, sizeof(plan));
-		mgrepl_across_prepare();
-		if (mgrepl_open.chained || mgrepl_write_order_differs())
+		if (mgrepl_open.chained)
 		{
 			MgWindow	window = {0};
 			MgSink		sink = {.dry = true};
 
-			if (mgrepl_open.chained)
-				find_chains(&window);
-			sort_events(&window);
+			find_chains(&window);
 			free_window(&window);
-			if (mgrepl_open.at.n_barriers > 0 && mgrepl_write_order_differs() &&
-				mgrepl_has_remote_consumers())
-				require_order_within_tables();
 			put_events(&sink);
 			mgrepl_open.out_bytes = sink.n_bytes;
 			mgrepl_open.out_events = sink.n_events;

@@ -37,6 +37,7 @@
 #include "utils/syscache.h"
 
 #include "pg/capture/install.h"
+#include "pg/capture/written.h"
 #include "pg/catalog/ddl_tree.h"
 #include "pg/node/error.h"
 #include "pg/patch/builtins.h"
@@ -115,15 +116,21 @@ mgrepl_capture_is_trigger(const Trigger *trigger)
 		strncmp(trigger->tgname, MGREPL_CAPTURE_TRIGGER, strlen(MGREPL_CAPTURE_TRIGGER)) == 0;
 }
 
-bool
-mgrepl_capture_is_installed(Relation rel)
+Trigger *
+mgrepl_capture_trigger_of(Relation rel)
 {
 	TriggerDesc *triggers = rel->trigdesc;
 
 	for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
 		if (mgrepl_capture_is_trigger(&triggers->triggers[i]))
-			return true;
-	return false;
+			return &triggers->triggers[i];
+	return NULL;
+}
+
+bool
+mgrepl_capture_is_installed(Relation rel)
+{
+	return mgrepl_capture_trigger_of(rel) != NULL;
 }
 
 static void

@@ -31,7 +31,6 @@ extern void mgrepl_capture_keep_firing(Oid trigger);
  * (decision 0042).
  */
 extern void mgrepl_capture_install_stand_in(void);
-extern PGDLLEXPORT Datum mgrepl_capture_row(PG_FUNCTION_ARGS);
 
 /* What that trigger calls; InvalidOid in the main database without the extension. */
 extern Oid	mgrepl_capture_function(void);
@@ -39,7 +38,8 @@ extern Oid	mgrepl_capture_function(void);
 /* Is this the capture trigger of its table? */
 extern bool mgrepl_capture_is_trigger(const Trigger *trigger);
 
-/* Does this open table have it? */
+/* Returns that trigger from the table's cache entry, or NULL.  The second function only tests. */
+extern Trigger *mgrepl_capture_trigger_of(Relation rel);
 extern bool mgrepl_capture_is_installed(Relation rel);
 
 /*

@@ -69,7 +69,6 @@
 #include "pg/capture/foreign_key.h"
 #include "pg/capture/icu_keys.h"
 #include "pg/capture/keys.h"
-#include "pg/capture/known_keys.h"
 #include "pg/capture/new_uuids.h"
 #include "pg/capture/relation.h"
 #include "pg/capture/wide_values.h"
@@ -902,7 +901,7 @@ add_index_keys(MgIndexKey *key, TupleTableSlot *slot, uint64 row, mg_key_strengt
 
 	if ((key->whole_too && strength == MG_KEY_UPDATE) || needs_whole_key(key))
 		add_key(whole_hash(key->seed), strength);
-	if (mgrepl_known_key_get(key->indexoid, key->seed, slot->tts_tid, &hash) || index_hash(key, slot, row, &hash))
+	if (index_hash(key, slot, row, &hash))
 		add_key(hash, strength);
 }
 
@@ -1187,41 +1186,6 @@ list_key(MgKeyList *list, mg_row_key key)
 		list->keys[list->n++] = key;
 }
 
-typedef struct ComputedKey
-{
-	Oid			index;
-	uint64		seed;
-	uint64		hash;
-	ItemPointerData old_tid;
-	const TupleTableSlot *new;	/* gets its address later; NULL for a key of the old row */
-} ComputedKey;
-
-/* Capture evaluates index expressions in any case, because their values are replicated. */
-static void
-note_computed(MgKeyList *list, const MgIndexKey *key, const TupleTableSlot *row, bool is_new, uint64 hash)
-{
-	ComputedKey *computed;
-
-	if (key->evaluated != NULL || hash == 0)
-		return;
-	computed = palloc(sizeof(ComputedKey));
-	*computed = (ComputedKey) {key->indexoid, key->seed, hash, row->tts_tid, is_new ? row : NULL};
-	list->computed = lappend(list->computed, computed);
-}
-
-void
-mgrepl_keys_keep(const MgKeyList *list)
-{
-	ListCell   *cell;
-
-	foreach(cell, list->computed)
-	{
-		const ComputedKey *key = lfirst(cell);
-
-		mgrepl_known_key_put(key->index, key->seed, key->new != NULL ? key->new->tts_tid : key->old_tid, key->hash);
-	}
-}
-
 /* Notes the value of the list's last key.  The next evaluation overwrites the results of expressions, so they are copied. */
 static void
 note_added(MgKeyList *list, const MgIndexKey *key, const TupleTableSlot *row)
@@ -1288,7 +1252,6 @@ list_index_key(MgKeyList *list, const MgRelKeys *keys, MgIndexKey *key, TupleTab
 	name.is_new = is_new && !key->whole && !key->overlaps;
 	name.is_identity = key->names_row;
 	list_key(list, name);
-	note_computed(list, key, row, is_new, hash);
 	if (name.is_new && name.key != 0)
 		note_added(list, key, row);
 }
@@ -1383,8 +1346,6 @@ mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old, TupleTab
 			keeps_keys = !keys->indexes[i].plain || !index_changed(&keys->indexes[i], rel, old, new);
 		name = mgrepl_keys_row_to_lock(keys, old, keeps_keys ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE);
 		mgrepl_keys_list_names(keys, old, name, list);
-		if (keys->identity >= 0)
-			note_computed(list, &keys->indexes[keys->identity], old, false, name.key);
 	}
 	for (int i = 0; i < keys->n_indexes; i++)
 	{

@@ -100,7 +100,6 @@ typedef struct MgKeyList
 	mg_row_key *keys;			/* in the current memory context */
 	int			n;
 	int			cap;
-	List	   *computed;		/* for mgrepl_keys_keep() */
 	List	   *added;			/* MgAddedValue, in the order in which this node checks them */
 } MgKeyList;
 
@@ -159,9 +158,6 @@ extern bool mgrepl_keys_referenced_by_settings(const MgRelKeys *keys);
 
 /* Is the column part of a unique index, an exclusion constraint or a foreign key? */
 extern bool mgrepl_keys_use_column(const MgRelKeys *keys, AttrNumber attnum);
-
-/* After that change, while "new" still holds the row: capture need not compute these keys again. */
-extern void mgrepl_keys_keep(const MgKeyList *list);
 
 /*
  * Would a transaction of this node that changed the row have met the writeset, which changes it?

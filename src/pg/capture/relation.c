@@ -209,7 +209,6 @@ describe_columns(MgRelInfo *info, Relation rel)
 		column->codec = mgrepl_codec_build(att->atttypid);
 		info->needs |= mgrepl_codec_needs(column->codec);
 		column->has_reg = mgrepl_codec_has_reg(column->codec);
-		info->names_objects |= mgrepl_codec_names_objects(column->codec);
 		info->compared_by_users = mgrepl_codec_add_comparing(info->compared_by_users, column->codec, in_gist);
 		if (att->atttypid >= FirstNormalObjectId)
 			depend_on_type_name(info, att->atttypid);

@@ -147,12 +147,12 @@ equal_means_identical(Form_pg_attribute column)
 }
 
 static bool
-is_changed(const TriggerData *update, Form_pg_attribute column)
+is_changed(TupleTableSlot *old_row, TupleTableSlot *new_row, Form_pg_attribute column)
 {
 	bool		old_is_null;
 	bool		new_is_null;
-	Datum		old = slot_getattr(update->tg_trigslot, column->attnum, &old_is_null);
-	Datum		new = slot_getattr(update->tg_newslot, column->attnum, &new_is_null);
+	Datum		old = slot_getattr(old_row, column->attnum, &old_is_null);
+	Datum		new = slot_getattr(new_row, column->attnum, &new_is_null);
 
 	if (old_is_null || new_is_null)
 		return old_is_null != new_is_null;
@@ -161,9 +161,8 @@ is_changed(const TriggerData *update, Form_pg_attribute column)
 
 /* Catalog access can free the relation's list, so the columns are collected first. */
 static Bitmapset *
-changed_references(const TriggerData *update, const List *keys)
+changed_references(TupleDesc desc, TupleTableSlot *old, TupleTableSlot *new, const List *keys)
 {
-	TupleDesc	desc = RelationGetDescr(update->tg_relation);
 	Bitmapset  *changed = NULL;
 	ListCell   *cell;
 
@@ -172,7 +171,7 @@ changed_references(const TriggerData *update, const List *keys)
 		const ForeignKeyCacheInfo *key = lfirst(cell);
 
 		for (int i = 0; i < key->nkeys; i++)
-			if (is_changed(update, TupleDescAttr(desc, key->conkey[i] - 1)))
+			if (is_changed(old, new, TupleDescAttr(desc, key->conkey[i] - 1)))
 				changed = bms_add_member(changed, key->conkey[i] - 1);
 	}
 	return changed;
@@ -183,20 +182,22 @@ changed_references(const TriggerData *update, const List *keys)
  * that changes to an equal one.  In a row's second update, it checks even an unchanged reference.
  */
 void
-mgrepl_unsent_check_change(const TriggerData *change, bool of_own_version)
+mgrepl_unsent_check_change(Relation rel, TupleTableSlot *old, TupleTableSlot *new,
+						   bool of_own_version)
 {
-	TupleDesc	desc = RelationGetDescr(change->tg_relation);
+	TupleDesc	desc = RelationGetDescr(rel);
 	const List *keys;
 	Bitmapset  *changed;
 
-	if (unsent.noted || (keys = RelationGetFKeyList(change->tg_relation)) == NIL)
+	if (unsent.noted || (keys = RelationGetFKeyList(rel)) == NIL)
 		return;
-	if (of_own_version && (TRIGGER_FIRED_BY_DELETE(change->tg_event) ||
-						   (change->tg_trigtuple->t_data->t_infomask & HEAP_UPDATED) != 0))
+	if (of_own_version &&
+		(new == NULL ||
+		 (ExecFetchSlotHeapTuple(old, false, NULL)->t_data->t_infomask & HEAP_UPDATED) != 0))
 		mgrepl_unsent_note();
-	if (TRIGGER_FIRED_BY_DELETE(change->tg_event))
+	if (new == NULL)
 		return;
-	changed = changed_references(change, keys);
+	changed = changed_references(desc, old, new, keys);
 	for (int i = -1; (i = bms_next_member(changed, i)) >= 0;)
 		if (of_own_version || !equal_means_identical(TupleDescAttr(desc, i)))
 			mgrepl_unsent_note();

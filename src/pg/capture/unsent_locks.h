@@ -52,7 +52,8 @@ extern void mgrepl_unsent_roll_back(SubTransactionId from);
 
 /* Call these for each table of the writeset, captured UPDATE or DELETE, and utility statement. */
 extern void mgrepl_unsent_check_table(Relation rel);
-extern void mgrepl_unsent_check_change(const TriggerData *change, bool of_own_version);
+extern void mgrepl_unsent_check_change(Relation rel, TupleTableSlot *old, TupleTableSlot *new,
+									   bool of_own_version);
 extern void mgrepl_unsent_check_statement(Node *stmt);
 
 extern bool mgrepl_unsent_any(void);

@@ -32,7 +32,6 @@
 #include "pg/submit/sync_wait.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/write_counts.h"
-#include "pg/writeset/write_order.h"
 
 #define COMMIT_OR_ABORT (MG_XACT_COMMIT | MG_XACT_ABORT)
 #define ANY_END			(COMMIT_OR_ABORT | MG_XACT_PREPARE)
@@ -72,7 +71,6 @@ static const XactEndCallback callbacks[] = {
 	{ANY_END,.reset = mgrepl_capture_reset},
 	{ANY_END,.reset = mgrepl_floor_reset},
 	{ANY_END,.reset = mgrepl_write_counts_reset},
-	{ANY_END,.reset = mgrepl_write_order_reset},
 	{ANY_END,.end = mgrepl_bfabort_xact_end},
 };
 

@@ -57,7 +57,6 @@
 #include "pg/node/final_error.h"
 #include "pg/nontable/large_object.h"
 #include "pg/util/compat.h"
-#include "pg/writeset/across.h"
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/ddl_script.h"
 #include "pg/writeset/ready.h"
@@ -226,8 +225,6 @@ mgrepl_ddl_object_access(ObjectAccessType access, Oid class, Oid object, int sub
 	if (access == OAT_DROP && (mgrepl_is_applier || mgrepl_ddl_inside.travels) &&
 		class != RelationRelationId)
 		mgrepl_ddl_note_dropped(class, object);
-	if (class == RelationRelationId && access == OAT_DROP && subid != 0 && mgrepl_ddl_inside.travels)
-		mgrepl_across_refuse(object);	/* CASCADE comes to a column without a look at what its table is in the middle of */
 	if (access == OAT_FUNCTION_EXECUTE && object == F_PG_IMPORT_SYSTEM_COLLATIONS && mgrepl_ddl_is_replicated_here())
 		refuse_import_of_collations();
 	if (access == OAT_FUNCTION_EXECUTE)

@@ -91,11 +91,11 @@
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/run_as.h"
-#include "pg/writeset/across.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/custom_settings.h"
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/ddl_script.h"
+#include "pg/writeset/late_rows.h"
 #include "pg/writeset/names.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
@@ -132,7 +132,7 @@ call_hook(const DdlCall *call)
 {
 	mgrepl_names_lock_to_change(call->pstmt->utilityStmt);
 	if (IsA(call->pstmt->utilityStmt, CopyStmt))
-		mgrepl_across_during(call_hook_now, unconstify(DdlCall *, call));
+		mgrepl_writing_during(call_hook_now, unconstify(DdlCall *, call));
 	else
 		mgrepl_ddl_with_constants(call->pstmt->utilityStmt, call_hook_now, unconstify(DdlCall *, call));
 }
@@ -669,26 +669,6 @@ capture_stored_settings(Node *parsetree)
 		mgrepl_capture_statement(sql);
 }
 
-/* Of tables whose rows are still to be captured, by the trigger or function that says this. */
-static void
-require_names_free(Node *parsetree, const DdlPlan *plan)
-{
-	ListCell   *lc;
-	ListCell   *heir;
-
-	foreach(lc, IsA(parsetree, RenameStmt) || IsA(parsetree, AlterObjectSchemaStmt) ? mgrepl_ddl_objects_of(parsetree) : NIL)
-	{
-		const ObjectAddress *object = lfirst(lc);
-
-		foreach(heir, object->classId == RelationRelationId ? find_all_inheritors(object->objectId, NoLock, NULL) : NIL)
-			mgrepl_across_refuse(lfirst_oid(heir));
-	}
-	foreach(lc, IsA(parsetree, DropStmt) ? plan->reached : plan->held)
-		mgrepl_across_refuse(lfirst_oid(lc));
-	if (IsA(parsetree, RenameStmt) || IsA(parsetree, AlterObjectSchemaStmt))
-		mgrepl_across_refuse_renaming();
-}
-
 static Oid
 altered_by(Node *parsetree)
 {
@@ -744,41 +724,6 @@ hold_owners(Node *parsetree, const DdlPlan *plan)
 		mgrepl_capture_key(late.keys[i]);
 	if (late.n_keys > 0)
 		mgrepl_reservation_make(late.keys, late.n_keys, true);
-}
-
-static void
-require_default_at_rest(RangeVar *parent)
-{
-	Oid			relid = RangeVarGetRelid(parent, NoLock, true);
-
-	if (OidIsValid(relid))
-		mgrepl_across_refuse_look(get_default_partition_oid(relid));
-}
-
-/* Of those that PostgreSQL looks through for a statement about another table, on every node. */
-static void
-require_rows_at_rest(Node *parsetree)
-{
-	ListCell   *lc;
-
-	if ((IsA(parsetree, CreateStmt) || IsA(parsetree, CreateForeignTableStmt)) && ((CreateStmt *) parsetree)->partbound != NULL)
-		require_default_at_rest(linitial_node(RangeVar, ((CreateStmt *) parsetree)->inhRelations));
-	if (IsA(parsetree, IndexStmt) && get_rel_relkind(RangeVarGetRelid(((IndexStmt *) parsetree)->relation, NoLock, true)) == RELKIND_PARTITIONED_TABLE)
-		mgrepl_across_refuse_look(RangeVarGetRelid(((IndexStmt *) parsetree)->relation, NoLock, true));
-	if (IsA(parsetree, ReindexStmt))
-		mgrepl_across_refuse_look(mgrepl_ddl_reindexed_table((ReindexStmt *) parsetree));
-	foreach(lc, IsA(parsetree, AlterTableStmt) && ((AlterTableStmt *) parsetree)->objtype == OBJECT_TABLE ? ((AlterTableStmt *) parsetree)->cmds : NIL)
-	{
-		AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
-		Oid			partition;
-
-		if (cmd->subtype != AT_AttachPartition)
-			continue;
-		require_default_at_rest(((AlterTableStmt *) parsetree)->relation);
-		partition = RangeVarGetRelid(castNode(PartitionCmd, cmd->def)->name, NoLock, true);
-		mgrepl_across_refuse_look(partition);
-		mgrepl_across_refuse_references(altered_by(parsetree), partition);
-	}
 }
 
 static bool
@@ -959,10 +904,8 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 
 			if (plan->contents == DDL_CONTENTS_ALTERED)
 				altered = mgrepl_ddl_lock_altered((AlterTableStmt *) parsetree);
-			require_names_free(parsetree, plan);
 			mgrepl_ddl_require_constraints_seen(parsetree);
 			mgrepl_row_names_lock_before(parsetree, plan->renamed);
-			require_rows_at_rest(parsetree);
 			hold_owners(parsetree, plan);
 			if (IsA(parsetree, ReindexStmt) && ((ReindexStmt *) parsetree)->kind == REINDEX_OBJECT_TABLE)
 				mgrepl_make_way_note_local();	/* not all of its indexes travel */

@@ -81,14 +81,12 @@
 #include "pg/util/run_as.h"
 #include "pg/util/waits.h"
 #include "pg/util/xact_state.h"
-#include "pg/writeset/across.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
 #include "pg/writeset/tree_keys.h"
-#include "pg/writeset/write_order.h"
 
 /* Between two tries. */
 #define PAUSE_MIN_MS	50L
@@ -1051,10 +1049,9 @@ plan_under_locks(const DdlCall *call, DdlPlan *plan)
 		UnlockRelationOid(lfirst_oid(lc), AccessExclusiveLock);
 }
 
-static void
-plan_and_run(void *arg)
+void
+mgrepl_ddl_plan_and_run(const DdlCall *call)
 {
-	const DdlCall *call = arg;
 	Node	   *parsetree = call->pstmt->utilityStmt;
 	DdlPlan		plan;
 
@@ -1072,24 +1069,4 @@ plan_and_run(void *arg)
 	if (plan.what == DDL_LOCAL && plan.empties_here)
 		plan_under_locks(call, &plan);
 	run_planned(call, &plan);
-}
-
-/*
- * In the middle of a statement that changes rows, DDL counts as an inner statement.  The rows that
- * it writes or removes would otherwise disturb the ordinals of the outer one.
- */
-void
-mgrepl_ddl_plan_and_run(const DdlCall *call)
-{
-	Node	   *parsetree = call->pstmt->utilityStmt;
-	int			depth = mgrepl_across_depth();
-
-	if (depth == 0 ||
-		(!IsA(parsetree, TruncateStmt) && GetCommandLogLevel(parsetree) != LOGSTMT_DDL))
-	{
-		plan_and_run(unconstify(DdlCall *, call));
-		return;
-	}
-	mgrepl_across_during(plan_and_run, unconstify(DdlCall *, call));
-	mgrepl_write_order_end_statement(depth);
 }

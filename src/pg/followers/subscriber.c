@@ -33,6 +33,7 @@
 
 #include "host/log/home.h"
 #include "pg/capture/capture.h"
+#include "pg/capture/written.h"
 #include "pg/condition/gate.h"
 #include "pg/conflict/make_way.h"
 #include "pg/followers/incoming.h"

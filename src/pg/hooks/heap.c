@@ -9,7 +9,8 @@
  *	2. submit/takeover waits while a prepared transaction passes to its applier.
  *	3. ddl/reconcile/old_rows shortens the row, if an applier rewrites the table.
  *	4. The heap makes the change, which capture/unsent_locks notes.
- *	5. lock/row_locks keeps the keys for the capture trigger, or releases needless locks.
+ *	5. lock/row_locks releases needless locks.
+ *	6. capture/written captures the row.  A speculative insertion counts when it has succeeded.
  */
 #include "postgres.h"
 
@@ -18,6 +19,7 @@
 
 #include "pg/capture/short_rows.h"
 #include "pg/capture/unsent_locks.h"
+#include "pg/capture/written.h"
 #include "pg/ddl/reconcile/old_rows.h"
 #include "pg/hooks/heap.h"
 #include "pg/lock/cluster_locks.h"
@@ -43,6 +45,7 @@ insert_row(Relation rel, TupleTableSlot *row, CommandId command, MgInsertOptions
 	mgrepl_takeover_enter(rel);
 	mgrepl_ddl_old_rows_insert(rel, row, command, options, bulk);
 	mgrepl_row_locks_after_write(&locks, TM_Ok);
+	mgrepl_written_inserted(rel, &row, 1);
 }
 
 static void
@@ -58,6 +61,7 @@ insert_rows(Relation rel, TupleTableSlot **rows, int n, CommandId command,
 	mgrepl_takeover_enter(rel);
 	mgrepl_heap.multi_insert(rel, rows, n, command, options, bulk);
 	mgrepl_row_locks_after_write(&locks, TM_Ok);
+	mgrepl_written_inserted(rel, rows, n);
 }
 
 static void
@@ -81,7 +85,10 @@ complete_speculative(Relation rel, TupleTableSlot *row, uint32 token, bool succe
 	mgrepl_heap.tuple_complete_speculative(rel, row, token, succeeded);
 	mgrepl_on_conflict_after_insert(row, succeeded);
 	if (succeeded)
+	{
+		mgrepl_written_inserted(rel, &row, 1);
 		return;
+	}
 	mgrepl_write_counts_note_withdrawn(RelationGetRelid(rel));
 	mgrepl_row_locks_after_conflict(row);
 }
@@ -90,6 +97,7 @@ static TM_Result
 update_row(Relation rel, ItemPointer tid, TupleTableSlot *row, MG_UPDATE_PARAMETERS,
 		   LockTupleMode *mode, MgUpdateIndexes *indexes)
 {
+	ItemPointerData old = *tid; /* "tid" can point into the slot */
 	MgRowLocks	locks;
 	TM_Result	result;
 
@@ -101,6 +109,8 @@ update_row(Relation rel, ItemPointer tid, TupleTableSlot *row, MG_UPDATE_PARAMET
 	if (result == TM_Ok)
 		mgrepl_unsent_row_sent(rel, tid, *mode);
 	mgrepl_row_locks_after_write(&locks, result);
+	if (result == TM_Ok)
+		mgrepl_written_replaced(rel, old, row);
 	return result;
 }
 
@@ -117,6 +127,8 @@ delete_row(Relation rel, ItemPointer tid, MG_DELETE_PARAMETERS)
 	if (result == TM_Ok)
 		mgrepl_unsent_row_sent(rel, tid, LockTupleExclusive);
 	mgrepl_row_locks_after_write(&locks, result);
+	if (result == TM_Ok)
+		mgrepl_written_replaced(rel, *tid, NULL);
 	return result;
 }
 

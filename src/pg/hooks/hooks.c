@@ -27,6 +27,7 @@
 #include "pg/admin/compare_rows.h"
 #include "pg/capture/hide.h"
 #include "pg/capture/unlogged_writes.h"
+#include "pg/capture/written.h"
 #include "pg/condition/login_test.h"
 #include "pg/condition/memory.h"
 #include "pg/condition/new_node.h"
@@ -102,8 +103,8 @@
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/log_redact.h"
-#include "pg/writeset/across.h"
 #include "pg/writeset/custom_settings.h"
+#include "pg/writeset/late_rows.h"
 
 static shmem_request_hook_type prev_shmem_request = NULL;
 static shmem_startup_hook_type prev_shmem_startup = NULL;
@@ -311,6 +312,8 @@ on_executor_start(QueryDesc *query, int flags)
 
 	if (mgrepl_retry_is_repetition(query))
 		mgrepl_audit_begin_repetition();
+	if (MgHasResultRelations(query->plannedstmt))
+		mgrepl_written_before_query(query);
 	mgrepl_group_reads_start(query, flags, prev_executor_start != NULL ? prev_executor_start :
 							 standard_ExecutorStart);
 
@@ -337,7 +340,7 @@ run_plan(MG_RUN_PARAMETERS)
 {
 	if (query->plannedstmt->parallelModeNeeded)
 		mgrepl_database_keep_worker_slots();
-	if (mgrepl_across_repeats_check(query))
+	if (mgrepl_late_rows_skip_check(query))
 		direction = NoMovementScanDirection;
 	if (prev_executor_run != NULL)
 		prev_executor_run(MG_RUN_ARGUMENTS);
@@ -349,7 +352,7 @@ run_plan(MG_RUN_PARAMETERS)
 static void
 run_query(MG_RUN_PARAMETERS)
 {
-	int			outer = mgrepl_across_enter(query);
+	bool		outer = mgrepl_writing_enter(query);
 
 	PG_TRY();
 	{
@@ -357,7 +360,7 @@ run_query(MG_RUN_PARAMETERS)
 	}
 	PG_FINALLY();
 	{
-		mgrepl_across_leave(outer);
+		mgrepl_writing_leave(outer);
 	}
 	PG_END_TRY();
 }
@@ -365,11 +368,11 @@ run_query(MG_RUN_PARAMETERS)
 static void
 finish_query(QueryDesc *query)
 {
-	int			outer = mgrepl_across_enter(query);
+	bool		outer = mgrepl_writing_enter(query);
 
 	PG_TRY();
 	{
-		/* AFTER triggers, including the capture trigger, fire here. */
+		/* AFTER triggers fire here. */
 		if (prev_executor_finish != NULL)
 			prev_executor_finish(query);
 		else
@@ -380,11 +383,10 @@ finish_query(QueryDesc *query)
 	}
 	PG_FINALLY();
 	{
-		mgrepl_across_leave(outer);
+		mgrepl_writing_leave(outer);
 	}
 	PG_END_TRY();
 
-	mgrepl_across_after_finish(query);
 	mgrepl_takeover_leave();
 	mgrepl_unlogged_after_finish(query);
 	mgrepl_hide_after_finish(query);
@@ -398,7 +400,6 @@ attempt_query(QueryDesc *query, void *arg, bool finish)
 	const MgRunArguments *saved = arg;
 
 	mgrepl_shortcut_before_run(query);
-	mgrepl_across_before_run(query);
 	run_query(MG_RUN_SAVED(query, saved));
 	if (finish)
 		finish_query(query);

@@ -24,6 +24,7 @@
 
 #include "pg/capture/capture.h"
 #include "pg/capture/unsent_locks.h"
+#include "pg/capture/written.h"
 #include "pg/catalog/ddl_text.h"
 #include "pg/catalog/ddl_tree.h"
 #include "pg/catalog/ddl_withdraws.h"
@@ -292,6 +293,7 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	{
 		mgrepl_reads_check_copy((CopyStmt *) parsetree);
 		mgrepl_refilled_capture_frozen((CopyStmt *) parsetree);
+		mgrepl_written_before_copy((CopyStmt *) parsetree);
 		if (mgrepl_sequence_concerns_copy((CopyStmt *) parsetree))
 		{
 			uint64		rows = mgrepl_sequence_copy((CopyStmt *) parsetree, query_string);

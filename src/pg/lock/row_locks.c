@@ -20,7 +20,6 @@
 
 #include "pg/capture/install.h"
 #include "pg/capture/keys.h"
-#include "pg/capture/known_keys.h"
 #include "pg/capture/relation.h"
 #include "pg/capture/unsent_locks.h"
 #include "pg/lock/duplicates.h"
@@ -367,9 +366,7 @@ mgrepl_row_locks_after_write(MgRowLocks *work, TM_Result result)
 {
 	if (work->context == NULL)
 		return;
-	if (result == TM_Ok)
-		mgrepl_keys_keep(&work->list);
-	else if (result == TM_Deleted || (result == TM_Updated && work->by_content))
+	if (result == TM_Deleted || (result == TM_Updated && work->by_content))
 		mgrepl_held_rows_release(work->mark);
 	end_work(work);
 }
@@ -378,7 +375,6 @@ mgrepl_row_locks_after_write(MgRowLocks *work, TM_Result result)
 void
 mgrepl_row_locks_after_conflict(const TupleTableSlot *row)
 {
-	mgrepl_known_keys_forget();
 	if (row == speculative_row)
 		mgrepl_held_rows_release(speculative_mark);
 }

@@ -19,7 +19,7 @@
 #include "pg/nontable/sequence.h"
 #include "pg/patch/copy_from.h"
 #include "pg/util/compat.h"
-#include "pg/writeset/across.h"
+#include "pg/writeset/late_rows.h"
 #include "pg/writeset/ready.h"
 
 /* A marker in the rows may ask for any column's default. */
@@ -98,7 +98,7 @@ mgrepl_sequence_copy(const CopyStmt *stmt, const char *text)
 {
 	Work		work = {.copy = mgrepl_copy_from_begin(stmt, text, draw_from_block)};
 
-	mgrepl_across_during(copy_rows, &work);
+	mgrepl_writing_during(copy_rows, &work);
 	mgrepl_copy_from_end(work.copy);
 	return work.rows;
 }

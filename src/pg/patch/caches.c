@@ -10,6 +10,7 @@
 #include "access/table.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_tablespace.h"
+#include "catalog/pg_trigger.h"
 #include "fmgr.h"
 #include "utils/acl.h"
 #include "utils/catcache.h"
@@ -109,6 +110,30 @@ mgrepl_cache_hide_truncate_triggers(Relation table)
 		return;
 	table->trigdesc->trig_truncate_before_statement = false;
 	table->trigdesc->trig_truncate_after_statement = false;
+}
+
+static bool
+has_after_row_trigger(const TriggerDesc *triggers, int event)
+{
+	for (int i = 0; i < triggers->numtriggers; i++)
+		if (TRIGGER_TYPE_MATCHES(triggers->triggers[i].tgtype, TRIGGER_TYPE_ROW, TRIGGER_TYPE_AFTER,
+								 event))
+			return true;
+	return false;
+}
+
+/* Assumes that the executor takes a trigger's events from this entry, and never from pg_trigger. */
+void
+mgrepl_cache_hide_row_trigger(Relation table, Trigger *trigger)
+{
+	TriggerDesc *triggers = table->trigdesc;
+
+	if ((trigger->tgtype & TRIGGER_TYPE_EVENT_MASK) == 0 || mgrepl_patch_is_disabled(MG_PATCH_CACHES))
+		return;
+	trigger->tgtype &= ~TRIGGER_TYPE_EVENT_MASK;
+	triggers->trig_insert_after_row = has_after_row_trigger(triggers, TRIGGER_TYPE_INSERT);
+	triggers->trig_update_after_row = has_after_row_trigger(triggers, TRIGGER_TYPE_UPDATE);
+	triggers->trig_delete_after_row = has_after_row_trigger(triggers, TRIGGER_TYPE_DELETE);
 }
 
 /* Assumes that index_getprocinfo() treats an invalid fn_oid as a function not used yet. */

@@ -15,6 +15,7 @@
 
 #include "nodes/pg_list.h"
 #include "utils/relcache.h"
+#include "utils/reltrigger.h"
 #include "utils/typcache.h"
 
 /* ---- catalog cache ---- */
@@ -45,6 +46,12 @@ extern void mgrepl_cache_order_indexes(Relation table, const List *indexes, cons
 
 /* Keeps the table's TRUNCATE triggers from firing until the entry is invalidated. */
 extern void mgrepl_cache_hide_truncate_triggers(Relation table);
+
+/*
+ * Keeps an AFTER ROW trigger of the table's entry from being queued until the entry is invalidated.
+ * Running statements have a copy, and are not affected.
+ */
+extern void mgrepl_cache_hide_row_trigger(Relation table, Trigger *trigger);
 
 /* ---- cached function lookups ---- */
 

@@ -6,12 +6,14 @@
 #include "access/genam.h"
 #include "access/nbtree.h"
 #include "access/table.h"
+#include "access/tableam.h"
 #include "access/xact.h"
 #include "catalog/catalog.h"
 #include "catalog/objectaccess.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_tablespace.h"
 #include "catalog/pg_type.h"
+#include "commands/trigger.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "utils/acl.h"
@@ -110,6 +112,25 @@ check_range_cache(void)
 					"a range was not built from its given bounds");
 }
 
+/* The trigger's function would raise an error if it fired.  Nothing here reads invalidations. */
+static void
+check_hidden_trigger(Relation table)
+{
+	EState	   *estate = CreateExecutorState();
+	ResultRelInfo *target = makeNode(ResultRelInfo);
+	TupleTableSlot *row = table_slot_create(table, &estate->es_tupleTable);
+
+	mgrepl_cache_hide_row_trigger(table, &table->trigdesc->triggers[0]);
+	InitResultRelInfo(target, table, 0, NULL, 0);
+	AfterTriggerBeginQuery();
+	ExecARInsertTriggers(estate, target, row, NIL, NULL);
+	MG_PROBE_EXPECT(!AfterTriggerPendingOnRel(RelationGetRelid(table)),
+					"a hidden trigger was queued");
+	AfterTriggerEndQuery(estate);
+	ExecResetTupleTable(estate->es_tupleTable, false);
+	FreeExecutorState(estate);
+}
+
 void
 mgrepl_probe_caches(void)
 {
@@ -117,9 +138,12 @@ mgrepl_probe_caches(void)
 	Relation	table;
 
 	(void) mgrepl_probe_sql("CREATE INDEX i ON t ((b + 1))");
+	(void) mgrepl_probe_sql("CREATE TRIGGER hidden AFTER INSERT ON t FOR EACH ROW "
+							"EXECUTE FUNCTION pg_catalog.suppress_redundant_updates_trigger()");
 	CommandCounterIncrement();
 	table = table_open(relid, AccessShareLock);
 	check_index_caches(table);
+	check_hidden_trigger(table);
 	table_close(table, NoLock);
 	check_tablespace_cache();
 	check_range_cache();

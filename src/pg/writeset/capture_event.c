@@ -20,13 +20,12 @@
 #include "core/writeset.h"
 #include "pg/node/final_error.h"
 #include "pg/util/guc.h"
-#include "pg/writeset/across.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/cost.h"
 #include "pg/writeset/footprint.h"
+#include "pg/writeset/late_rows.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
-#include "pg/writeset/write_order.h"
 
 #define SPILL_CHUNK_BYTES		65536
 #define CAPTURE_MEM_BYTES_MAX	(256 * 1024 * 1024) /* a StringInfo ends at 1 GB, one row must fit behind */
@@ -256,17 +255,16 @@ mgrepl_open_end_event(mg_event_type type, uint32 table, uint8 flags,
 							 (uint64) (mgrepl_open.at.n_events + 1) * MG_LOCAL_BYTES);
 	mg_store_u32(local, table);
 	local[4] = flags;
-	store_address(local + 8, old);
-	store_address(local + 14, new);
-	if (old != NULL || new != NULL)
-		mg_store_u32(local + 20, mgrepl_write_order_of_row(mgrepl_across_depth()));
-	else if (type == MG_EVENT_MESSAGE && (flags & MG_LOCAL_BARRIER) == 0)
-		mg_store_u32(local + 20, mgrepl_write_order_of_message(mgrepl_across_depth()));
+	store_address(local + MG_LOCAL_OLD, old);
+	store_address(local + MG_LOCAL_NEW, new);
 	local[MG_LOCAL_BYTES] = type;
 	mg_store_u32(local + MG_LOCAL_BYTES + 1, len - MG_RECORD_BYTES);
 
 	if (flags & MG_LOCAL_BARRIER)
-		mgrepl_across_note(table != 0 ? mgrepl_open.tables[table - 1].info.relid : InvalidOid);
+	{
+		mgrepl_late_rows_refuse_barrier(table != 0 ? mgrepl_open.tables[table - 1].info.relid : InvalidOid);
+		mgrepl_open.at.n_barriers++;
+	}
 	mgrepl_open.at.bytes += len;
 	mgrepl_open.at.n_events++;
 	if (type == MG_EVENT_STATEMENT)

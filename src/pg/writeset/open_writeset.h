@@ -8,10 +8,9 @@
  * does not travel:
  *
  *	 0 u32 table: its number in this writeset, 0 for a statement
- *	 4 u8  MG_LOCAL_* flags      5 3 bytes of 0
- *	 8 u32 block, u16 offset of the old row version     (a row's address,
- *	14 u32 block, u16 offset of the new row version      ctid; 0: none)
- *	20 u32 ordinal of a changed row or a logical message (write_order.h); otherwise 0
+ *	 4 u8  MG_LOCAL_* flags
+ *	 5 u32 block, u16 offset of the old row version     (a row's address,
+ *	11 u32 block, u16 offset of the new row version      ctid; 0: none)
  *
  * Each announcement of a table is one entry of `tables`, number - 1; a table
  * whose description has changed meanwhile is announced again, under another
@@ -30,7 +29,9 @@
 #include "core/writeset.h"
 #include "pg/writeset/table_info.h"
 
-#define MG_LOCAL_BYTES		24
+#define MG_LOCAL_OLD		5
+#define MG_LOCAL_NEW		11
+#define MG_LOCAL_BYTES		17
 #define MG_RECORD_BYTES		(MG_LOCAL_BYTES + MG_EVENT_HEADER_BYTES)	/* before an event's body */
 
 #define MG_LOCAL_OWN		0x01	/* the old version was made by this transaction */
@@ -69,8 +70,6 @@ typedef struct MgPosition
 	uint32		n_touched;
 	uint32		n_settled;		/* what has become of so many of them is captured */
 	uint32		n_barriers;
-	uint32		n_across;
-	uint32		n_told;			/* of the named objects */
 } MgPosition;
 
 typedef struct MgSavepoint
@@ -85,23 +84,11 @@ typedef struct MgAnnounced
 	MgRelInfo	info;			/* the description of then; what it points to lives until the writeset ends */
 	uint32		storage;		/* number of the first entry with the same table and file: addresses are comparable */
 	bool		moved;			/* when the last TRUNCATE began, its rows were in another file already */
+	bool		is_late;		/* its rows are captured by the trigger (late_rows.h) */
 	bool		unchecked;		/* PostgreSQL does not hold its rows against constraints that are DEFERRABLE */
 	uint64		emptied_at;		/* MgPosition.bytes when a TRUNCATE had thrown this file away: its rows do not go out; 0: it has not */
 	uint32		emptied_from;	/* ... from this segment on: an earlier statement meets the rows before it */
 } MgAnnounced;
-
-/* A barrier that does not part a table's rows (pg/writeset/across.h). */
-typedef struct MgAcrossKey
-{
-	uint32		barrier;		/* counted from 1 */
-	uint32		storage;		/* MgAnnounced */
-} MgAcrossKey;
-
-typedef struct MgAcross
-{
-	MgAcrossKey key;
-	uint32		last;			/* of those that follow and do not either */
-} MgAcross;
 
 /* Stands for the bytes of a notification. */
 typedef struct MgDigest
@@ -119,18 +106,11 @@ typedef struct MgLargeObject
 	uint32		number;			/* in order of arrival */
 } MgLargeObject;
 
-/* An object that a value has named (pg/writeset/value_names.c). */
-typedef struct MgNamed
-{
-	Oid			type;			/* regclass or its kin */
-	Oid			number;			/* at the origin */
-} MgNamed;
-
 typedef struct MgOpenWriteset
 {
 	bool		open;
 	bool		closed;			/* by mgrepl_capture_close */
-	bool		chained;		/* some row version of this transaction was replaced by it, or some table is emptied, or `across` was not empty */
+	bool		chained;		/* some row version of this transaction was replaced by it, or some table is emptied */
 	bool		unchecked;		/* some table was */
 	bool		by_content;		/* some event names an existing row by its content */
 	bool		has_compressed;	/* some field was written as MG_FIELD_COMPRESSED */
@@ -147,8 +127,6 @@ typedef struct MgOpenWriteset
 	uint32		n_sorted_keys;	/* the first ones, when the locks are captured; all, when it is closed */
 	MgAnnounced *tables;
 	uint32		cap_tables;
-	MgAcross   *across;
-	uint32		cap_across;
 	MgSavepoint *savepoints;
 	uint32		n_savepoints;
 	uint32		cap_savepoints;
@@ -159,11 +137,6 @@ typedef struct MgOpenWriteset
 
 	MgLargeObject  *touched;
 	uint32		cap_touched;
-
-	MgNamed    *named;			/* each once; a rollback takes none out */
-	uint32		n_named;
-	uint32		cap_named;
-	HTAB	   *is_named;		/* the same; NULL: nothing */
 
 	uint64		out_bytes;		/* of events as they will be sent; set by close */
 	uint32		out_events;

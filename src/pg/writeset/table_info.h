@@ -73,7 +73,6 @@ typedef struct MgRelInfo
 	int			n_evaluated;	/* indexes with expressions or a predicate */
 	struct MgEvaluated *evaluated;
 	int			needs;			/* MG_NEEDS_* of all that travels */
-	bool		names_objects;	/* a column's values do (regclass and its kin) */
 	MgTableTraits storing;		/* of an INSERT or UPDATE */
 	MgTableTraits deleting;
 	bool		plain;

@@ -75,12 +75,10 @@ extern List *mgrepl_codec_add_comparing(List *functions, MgCodec *codec, bool in
 extern bool mgrepl_value_is_same(MgCodec *codec, Datum a, Datum b);
 
 /*
- * A statement in the middle of another one goes out before the rows of that one (pg/writeset/across.h).  It may
- * drop what they name, and give the name to something else.  So before it the origin tells which
- * objects its rows have named.  An applier finds them then, and keeps them by the origin's numbers
- * until _forget_named, which is called before each writeset.
+ * Releases up to 1.7 send a statement that runs in the middle of another one before the rows of that
+ * one.  It may drop what they name, so a message first lists those objects.  An applier finds them
+ * then, and keeps them by the origin's numbers until _forget_named, which precedes each writeset.
  */
-extern void mgrepl_value_tell_named(void);
 extern void mgrepl_value_find_named(mg_reader *message);
 extern void mgrepl_value_forget_named(void);
 

@@ -313,26 +313,6 @@ put_reg(const MgCodec *codec, StringInfo out, Datum value, bool is_held)
 	ReleaseSysCache(tuple);
 }
 
-static void
-note_named(Oid type, Oid number)
-{
-	MgNamed		named = {type, number};
-	bool		found;
-
-	if (mgrepl_open.is_named == NULL)
-	{
-		HASHCTL		ctl = {.keysize = sizeof(MgNamed),.entrysize = sizeof(MgNamed),.hcxt = mgrepl_writeset_cxt};
-
-		mgrepl_open.cap_named = 16;
-		mgrepl_open.named = MemoryContextAlloc(mgrepl_writeset_cxt, mgrepl_open.cap_named * sizeof(MgNamed));
-		mgrepl_open.is_named = hash_create("mgrepl named objects", 16, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
-	}
-	mgrepl_open_make_room((void **) &mgrepl_open.named, mgrepl_open.n_named, &mgrepl_open.cap_named, sizeof(MgNamed));
-	(void) hash_search(mgrepl_open.is_named, &named, HASH_ENTER, &found);
-	if (!found)
-		mgrepl_open.named[mgrepl_open.n_named++] = named;
-}
-
 void
 mgrepl_value_put_reg(const MgCodec *codec, StringInfo out, Datum value)
 {
@@ -341,37 +321,6 @@ mgrepl_value_put_reg(const MgCodec *codec, StringInfo out, Datum value)
 	if (is_held)
 		hold_name(reg_cache(codec->type), DatumGetObjectId(value));
 	put_reg(codec, out, value, is_held);
-
-	/* Only a value that was not refused: no rollback takes a note out. */
-	if (!mgrepl_is_applier && mgrepl_open.open && SearchSysCacheExists1(reg_cache(codec->type), value))
-		note_named(codec->type, DatumGetObjectId(value));
-}
-
-/* For each object: u32 type, u32 length, the value. */
-void
-mgrepl_value_tell_named(void)
-{
-	static mg_buf body;			/* kept, so that an error leaks nothing */
-	StringInfoData value;
-
-	if (mgrepl_open.at.n_told == mgrepl_open.n_named)
-		return;
-	initStringInfo(&value);
-	mg_buf_reset(&body);
-	mg_buf_put_u8(&body, MG_MESSAGE_NAMED);
-	for (uint32 i = mgrepl_open.at.n_told; i < mgrepl_open.n_named; i++)
-	{
-		MgCodec		codec = {.type = mgrepl_open.named[i].type};
-
-		resetStringInfo(&value);
-		put_reg(&codec, &value, ObjectIdGetDatum(mgrepl_open.named[i].number), false);
-		mg_buf_put_u32(&body, codec.type);
-		mg_buf_put_u32(&body, value.len);
-		mg_buf_put(&body, value.data, value.len);
-	}
-	pfree(value.data);
-	mgrepl_capture_message(&body);
-	mgrepl_open.at.n_told = mgrepl_open.n_named;
 }
 
 static Oid
@@ -485,6 +434,13 @@ read_reg(Oid type, const uint8 *bytes, uint32 len)
 	pfree(text);
 	return found;
 }
+
+/* An object that a value names */
+typedef struct MgNamed
+{
+	Oid			type;			/* regclass or a related type */
+	Oid			number;			/* its OID on the origin */
+} MgNamed;
 
 /* An object that the origin has told of. */
 typedef struct MgFound

@@ -29,14 +29,12 @@ typedef struct Undo
 	SubTransactionId subxact;
 	TableCounts *table;
 	TableCounts before;
-	int64		total_before;
 } Undo;
 
 static struct
 {
 	HTAB	   *tables;			/* of TableCounts; empty between transactions */
 	Undo	   *undo;			/* the newest; in TopTransactionContext */
-	int64		total;			/* firings of the trigger */
 }			counts;
 
 static TableCounts *
@@ -62,7 +60,7 @@ save_table(Oid relid)
 	table = hash_search(counts.tables, &relid, HASH_ENTER, &found);
 	if (!found)
 		*table = (TableCounts) {.relid = relid,.subxact = InvalidSubTransactionId};
-	*undo = (Undo) {counts.undo, GetCurrentSubTransactionId(), table, *table, counts.total};
+	*undo = (Undo) {counts.undo, GetCurrentSubTransactionId(), table, *table};
 	counts.undo = undo;
 	table->subxact = undo->subxact;
 	return table;
@@ -80,17 +78,16 @@ counts_to_change(Oid relid)
 }
 
 void
-mgrepl_write_counts_note(Oid relid, TriggerEvent event)
+mgrepl_write_counts_note(Oid relid, CmdType command)
 {
 	MgWriteCounts *seen = counts_to_change(relid);
 
-	if (TRIGGER_FIRED_BY_INSERT(event))
+	if (command == CMD_INSERT)
 		seen->inserted++;
-	else if (TRIGGER_FIRED_BY_UPDATE(event))
+	else if (command == CMD_UPDATE)
 		seen->updated++;
 	else
 		seen->deleted++;
-	counts.total++;
 }
 
 void
@@ -159,23 +156,6 @@ mgrepl_write_counts_covers(Oid relid)
 		get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT;
 }
 
-int64
-mgrepl_write_counts_balance(int nest_level)
-{
-	int64		written = 0;
-
-	for (int level = GetCurrentTransactionNestLevel(); level >= nest_level; level--)
-		for (const PgStat_TableXactStatus *table = mgrepl_row_counts_first(level); table != NULL;
-			 table = table->next)
-		{
-			Oid			relid = MgStatTableId(table->parent);
-
-			if (find_table(relid) != NULL || mgrepl_write_counts_covers(relid))
-				written += table->tuples_inserted + table->tuples_updated + table->tuples_deleted;
-		}
-	return written - counts.total;
-}
-
 /* Subtransactions are numbered as they begin, so all higher numbers belong to its children. */
 void
 mgrepl_write_counts_roll_back(SubTransactionId subxact)
@@ -187,7 +167,6 @@ mgrepl_write_counts_roll_back(SubTransactionId subxact)
 		*undo->table = undo->before;
 		if (undo->before.subxact == InvalidSubTransactionId)
 			(void) hash_search(counts.tables, &undo->before.relid, HASH_REMOVE, NULL);
-		counts.total = undo->total_before;
 		counts.undo = undo->earlier;
 		pfree(undo);
 	}

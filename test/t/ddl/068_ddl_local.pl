@@ -501,7 +501,9 @@ isnt($c->sql(1, q{SET jit = on; SET jit_above_cost = 0; SELECT draw('drawn') FRO
 $c->sql(1, q{CREATE ROLE owns_domain; CREATE DOMAIN goes AS int; ALTER DOMAIN goes OWNER TO owns_domain; CREATE TABLE loses (a int PRIMARY KEY, b goes);
 	CREATE FUNCTION lose() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN DROP OWNED BY owns_domain CASCADE; RETURN NULL; END';
 	CREATE TRIGGER lose AFTER INSERT ON loses FOR EACH ROW EXECUTE FUNCTION lose()});
-$c->refuses(1, 'INSERT INTO loses VALUES (1, 1), (2, 2)', '0A000', qr/in the middle of a statement/, 'CASCADE takes no column from a table whose rows are still to be captured');
+$c->sql(1, q{INSERT INTO loses VALUES (1, 1), (2, 2)});
+$c->settle;
+is($c->sql(2, 'TABLE loses ORDER BY a'), "1\n2", 'CASCADE takes a column from a table in the middle of its INSERT');
 $c->settle;
 like($c->try(1, 'CREATE TABLE nosuch.t (a int)')->{err}, qr/^LINE 1: /m, 'an error says where it is');
 is($c->status($_, 'node_state'), 'SYNCED', "node $_ is well") for $c->all;

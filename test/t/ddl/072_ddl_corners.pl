@@ -140,7 +140,7 @@ $c->sql(1, q{CREATE TABLE tenants (id int PRIMARY KEY); ALTER TABLE tenants ENAB
 	CREATE TRIGGER a AFTER INSERT ON tenants FOR EACH ROW EXECUTE FUNCTION attaches()});
 same('an empty partition is attached in the middle of an INSERT into the table that it refers to', 'SET ROLE u; INSERT INTO tenants VALUES (1); INSERT INTO orders VALUES (1)', 'TABLE orders', 1);
 same('and one with rows, by a role that reads all of that table', 'INSERT INTO tenants VALUES (2), (5)', 'SELECT sum(tenant) FROM orders', 8);
-$c->refuses(1, 'SET ROLE u; INSERT INTO tenants VALUES (3), (4)', '0A000', qr/in the middle of a statement/, 'but not under its row security');
+same('and under its row security', 'SET ROLE u; INSERT INTO tenants VALUES (3), (4)', 'SELECT count(*) FROM tenants', 5);
 
 # ---- values that ALTER TABLE computes ----
 $c->sql(1, q{CREATE DOMAIN relation AS regclass; CREATE TABLE numbers (a oid, b relation, c oid); INSERT INTO numbers VALUES ('numbers'::regclass, 'numbers', 'numbers'::regtype)});

@@ -427,9 +427,10 @@ is_everywhere(q{SET enable_seqscan = off; SELECT count(*) FROM mail WHERE outer_
 $c->sql(1, 'ALTER TEXT SEARCH CONFIGURATION words ALTER MAPPING FOR asciiword WITH english_stem');
 like($c->try(1, 'REINDEX TABLE CONCURRENTLY mail')->{err}, qr/ERROR.*"mail_body" on this node only/,
 	'CONCURRENTLY refuses the index whose definition is newer');
-$c->refuses(1, q{CREATE FUNCTION reindexes() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN REINDEX INDEX mail_address; RETURN NULL; END';
-	CREATE TRIGGER z AFTER DELETE ON mail FOR EACH ROW EXECUTE FUNCTION reindexes(); BEGIN; INSERT INTO mail VALUES (3, 'c'); DELETE FROM mail},
-	'0A000', qr/in the middle of a statement/, 'it does not travel ahead of the rows of the statement that says it');
+$c->sql(1, q{CREATE FUNCTION reindexes() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN REINDEX INDEX mail_address; RETURN NULL; END';
+	CREATE TRIGGER z AFTER DELETE ON mail FOR EACH ROW EXECUTE FUNCTION reindexes();
+	BEGIN; INSERT INTO mail VALUES (3, 'c'); DELETE FROM mail WHERE id = 3; COMMIT});
+is_everywhere(q{SET enable_seqscan = off; SELECT count(*) FROM mail WHERE norm(address) = 'c'}, 0, 'a trigger rebuilds an index of the table that its statement changes');
 $c->sql(1, q{CREATE FUNCTION number(text) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN length($1); END';
 	CREATE TABLE numbers (id int PRIMARY KEY, e text); CREATE INDEX ON numbers (number(e)); INSERT INTO numbers VALUES (1, 'x'), (2, '333')});
 $c->settle;

@@ -415,13 +415,22 @@ $c->settle;
 is($c->sql(1, 'SET enable_seqscan = off; SELECT id FROM sign WHERE shown(id) = 102'), 2, 'a function in an index was replaced');
 define('DROP TABLE sign');
 
-# ---- names of rows that are not captured yet ----
+# ---- DDL in the middle of a statement that writes ----
 define(q{CREATE TYPE shade AS ENUM ('dark')}, q{CREATE TABLE paint (id int PRIMARY KEY, s shade)},
 	q{CREATE FUNCTION alter_it(what text) RETURNS int LANGUAGE plpgsql AS $$ BEGIN EXECUTE what; RETURN 1; END $$});
-$c->refuses(1, "INSERT INTO paint VALUES (1, 'dark') RETURNING alter_it('$_')", '0A000', qr/in the middle of a statement/, $_)
-  for 'ALTER TABLE paint RENAME TO colour', 'ALTER TABLE paint RENAME s TO t', 'ALTER TYPE shade RENAME VALUE $$dark$$ TO $$light$$', 'ALTER TABLE paint SET SCHEMA app';
+for (
+	[ 'ALTER TABLE paint RENAME TO colour', 'ALTER TABLE colour RENAME TO paint' ],
+	[ 'ALTER TABLE paint RENAME s TO t', 'ALTER TABLE paint RENAME t TO s' ],
+	[ 'ALTER TYPE shade RENAME VALUE $$dark$$ TO $$light$$', 'ALTER TYPE shade RENAME VALUE $$light$$ TO $$dark$$' ],
+	[ 'ALTER TABLE paint SET SCHEMA app', 'ALTER TABLE app.paint SET SCHEMA public' ])
+{
+	my ($change, $undo) = @$_;
 
-# A statement in a trigger looks at rows that go out behind it.
+	everywhere(1, "INSERT INTO paint VALUES (1, 'dark'), (2, 'dark') RETURNING CASE id WHEN 1 THEN alter_it('$change') END", $change);
+	define($undo, 'DELETE FROM paint');
+}
+
+# A statement in a trigger reads the rows of the outer statement.
 define('CREATE TABLE tenants (id int PRIMARY KEY)', 'CREATE TABLE of_tenants (tenant int REFERENCES tenants) PARTITION BY LIST (tenant)',
 	q{CREATE FUNCTION welcome() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
 		EXECUTE format('CREATE TABLE of_%s (LIKE of_tenants); INSERT INTO of_%1$s VALUES (%1$s); ALTER TABLE of_tenants ATTACH PARTITION of_%1$s FOR VALUES IN (%1$s)', new.id);
@@ -431,9 +440,9 @@ everywhere(1, 'INSERT INTO tenants VALUES (1), (2)', 'a trigger attaches a parti
 define('CREATE TABLE of_rest PARTITION OF of_tenants DEFAULT', 'INSERT INTO of_rest VALUES (NULL)', 'CREATE TABLE moved (what regclass)',
 	q{CREATE FUNCTION move() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN EXECUTE format('ALTER TABLE %s SET SCHEMA app', new.what); RETURN NULL; END $$},
 	'CREATE TRIGGER move AFTER INSERT ON moved FOR EACH ROW EXECUTE FUNCTION move()');
-$c->refuses(1, "DELETE FROM of_rest RETURNING alter_it('$_')", '0A000', qr/in the middle of a statement/, $_)
-  for 'CREATE TABLE of_none PARTITION OF of_tenants FOR VALUES IN (NULL)', 'CREATE UNIQUE INDEX ON of_tenants (tenant)';
-$c->refuses(1, q{INSERT INTO moved VALUES ('paint')}, '0A000', qr/in the middle of a statement/, 'a trigger moves the table that its row names');
+everywhere(1, q{DELETE FROM of_rest RETURNING alter_it('CREATE TABLE of_none PARTITION OF of_tenants FOR VALUES IN (NULL)')},
+	'a partition takes the value of a row that its statement has just deleted');
+everywhere(1, q{INSERT INTO moved VALUES ('paint')}, 'a trigger moves the table that its row names');
 define('CREATE TABLE renewed (what regclass PRIMARY KEY)', 'CREATE TABLE first_one ()', 'CREATE TABLE second_one ()', 'CREATE TABLE third_one ()',
 	q{INSERT INTO renewed VALUES ('second_one'), ('third_one')},
 	q{CREATE FUNCTION renew() RETURNS trigger LANGUAGE plpgsql AS $$ DECLARE renews text = format('DROP TABLE %s; CREATE TABLE %1$s ()', coalesce(new.what, old.what));

@@ -258,23 +258,24 @@ END $$;
 CREATE TRIGGER run BEFORE INSERT ON outer_side FOR EACH ROW EXECUTE FUNCTION run();
 SQL
 my $insert = 'INSERT INTO place SELECT generate_series(1, 3), 1';
-my $overtake =
-  "SET test.sql = 'INSERT INTO place VALUES (9, 2); COMMENT ON TABLE t IS NULL'; $insert";
-is($c->try(1, "$message; $overtake")->{err}, '', 'without a slot, nothing is refused');
+is($c->try(1, $message)->{err}, '', 'without a slot, nothing is refused');
 
 $c->sql(2, q{SELECT FROM pg_create_logical_replication_slot('ordinary', 'test_decoding')});
 $c->refuses(1, $message, '0A000', qr/non-transactional/, 'a message would miss the slot owner');
 is($c->try(2, $message)->{err}, '', 'where it is allowed');
-$c->refuses(1, $overtake, '0A000', qr/in their order/, 'a partition cannot overtake another');
 $c->sql(1, "SET test.sql = 'CREATE TABLE filled AS SELECT generate_series(1, 5) n;
 	INSERT INTO place VALUES (9, 1)'; $insert");
 $c->sql(2, 'CREATE TEMP TABLE flush (); CHECKPOINT');
 is($c->sql(2, q{SELECT string_agg(substring(data FROM 'outer_side.*id\[integer\]:(\d)'), '')
 	FROM pg_logical_slot_get_changes('ordinary', NULL, NULL)}),
 	'1923', 'DDL that writes rows does not reorder those of the outer statement');
+$c->sql(1, "SET test.sql = 'INSERT INTO place VALUES (9, 2); COMMENT ON TABLE t IS NULL'; $insert");
+$c->sql(2, 'CREATE TEMP TABLE flush (); CHECKPOINT');
+is($c->sql(2, q{SELECT string_agg(substring(data FROM '_side.*id\[integer\]:(\d)'), '')
+	FROM pg_logical_slot_get_changes('ordinary', NULL, NULL)}),
+	'1923', 'nor does DDL after a row of another partition');
 
 $c->sql(2, q{SELECT FROM pg_create_logical_replication_slot('cluster_all', 'test_decoding')});
 $c->refuses(2, $message, '0A000', qr/non-transactional/, 'a message would miss a cluster slot');
-$c->refuses(2, $overtake, '0A000', qr/in their order/, 'which also needs the order');
 
 done_testing();

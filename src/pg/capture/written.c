@@ -1,0 +1,250 @@
+/*
+ * pg/capture/written.c - see written.h.
+ *
+ * Both ways lead to note_change(), which decides whether the change is replicated.  An index
+ * expression can write rows while its own row is captured, so each call has its own slots.
+ */
+#include "postgres.h"
+
+#include "access/heaptoast.h"
+#include "access/relation.h"
+#include "access/tableam.h"
+#include "catalog/namespace.h"
+#include "commands/trigger.h"
+#include "parser/parsetree.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "pg/capture/capture.h"
+#include "pg/capture/install.h"
+#include "pg/capture/written.h"
+#include "pg/catalog/local_objects.h"
+#include "pg/node/error.h"
+#include "pg/node/shmem.h"
+#include "pg/nontable/sequence_unlogged.h"
+#include "pg/patch/caches.h"
+#include "pg/util/compat.h"
+#include "pg/util/guc.h"
+#include "pg/writeset/ddl_inside.h"
+#include "pg/writeset/ddl_script.h"
+#include "pg/writeset/late_rows.h"
+#include "pg/writeset/ready.h"
+#include "pg/writeset/write_counts.h"
+
+PG_FUNCTION_INFO_V1(mgrepl_capture_row);
+
+static void (*partition_callback) (Oid partition) = NULL;
+
+void
+mgrepl_capture_watch_partitions(void (*callback) (Oid partition))
+{
+	partition_callback = callback;
+}
+
+/* Returns true if this process replicates the changes to this table, which has the trigger. */
+static bool
+is_replicated(Relation rel)
+{
+	if (mgrepl_ddl_inside.script && !mgrepl_is_applier && !mgrepl_replicate)
+		mgrepl_ddl_script_writes(RelationGetRelid(rel));
+	if (mgrepl_is_applier)
+		mgrepl_ddl_refuse_rows_of_applier(rel);
+	if (mgrepl_is_applier || !mgrepl_replicate)
+	{
+		if (RelationIsPermanent(rel) && mgrepl_local_is_session())
+			mgrepl_local_note_rows(RelationGetRelid(rel));
+		return false;
+	}
+	if (!mgrepl_in_database())
+		return false;
+	if (!mgrepl_clustered())
+	{
+		mgrepl_commit_outside();
+		return false;
+	}
+	if (unlikely(partition_callback != NULL) && rel->rd_rel->relispartition)
+		partition_callback(RelationGetRelid(rel));
+	return RelationIsPermanent(rel);	/* ALTER TABLE ... SET UNLOGGED keeps the trigger */
+}
+
+static void
+note_change(Relation rel, TupleTableSlot *old, TupleTableSlot *new)
+{
+	Oid			relid = RelationGetRelid(rel);
+
+	if (RelationIsPermanent(rel))
+		mgrepl_write_counts_note(relid, old == NULL ? CMD_INSERT :
+								 new == NULL ? CMD_DELETE : CMD_UPDATE);
+	if (!is_replicated(rel))
+		return;
+	mgrepl_ddl_refuse_rows();
+	mgrepl_ddl_refuse_rows_of_altered(relid);
+	if (new != NULL)
+		mgrepl_sequence_warn_unlogged(relid);
+	if (unlikely(mgrepl_ddl_inside.trigger))
+		mgrepl_ddl_script_trigger_writes(relid);
+	mgrepl_capture_change(rel, old, new);
+}
+
+/* ---- the trigger ---- */
+
+Datum
+mgrepl_capture_row(PG_FUNCTION_ARGS)
+{
+	TriggerData *data = (TriggerData *) fcinfo->context;
+
+	if (!CALLED_AS_TRIGGER(fcinfo) ||
+		!TRIGGER_FIRED_AFTER(data->tg_event) || !TRIGGER_FIRED_FOR_ROW(data->tg_event) ||
+		!data->tg_trigger->tgisinternal)	/* a user's own trigger would capture rows twice */
+		ereport(ERROR,
+				(errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
+				 errmsg("mgrepl.capture_row() can only be called by its own triggers")));
+
+	/* Without the library in all processes a write would stay on this node alone. */
+	mgrepl_require_loaded();
+	if (!mgrepl_rows_are_late(data->tg_relation))
+		return PointerGetDatum(NULL);
+	if (TRIGGER_FIRED_BY_INSERT(data->tg_event))
+		note_change(data->tg_relation, NULL, data->tg_trigslot);
+	else
+		note_change(data->tg_relation, data->tg_trigslot,
+					TRIGGER_FIRED_BY_UPDATE(data->tg_event) ? data->tg_newslot : NULL);
+	return PointerGetDatum(NULL);
+}
+
+/*
+ * Returns true if the heap's callbacks capture this table's rows.  Statements that open the table
+ * later will then not queue its trigger.
+ */
+static bool
+replaces_trigger(Relation rel)
+{
+	Trigger    *trigger = mgrepl_rows_are_late(rel) ? NULL : mgrepl_capture_trigger_of(rel);
+
+	if (trigger == NULL)
+		return false;
+	mgrepl_cache_hide_row_trigger(rel, trigger);
+	return true;
+}
+
+/* Takes the lock that the statement is about to take, or has taken. */
+static void
+spare_queue(Oid relid)
+{
+	Relation	rel = relation_open(relid, RowExclusiveLock);
+
+	(void) replaces_trigger(rel);
+	relation_close(rel, NoLock);
+}
+
+void
+mgrepl_written_before_query(const QueryDesc *query)
+{
+	ListCell   *cell;
+
+	foreach(cell, MgResultRelations(query->plannedstmt))
+	{
+		const RangeTblEntry *entry = rt_fetch(lfirst_int(cell), query->plannedstmt->rtable);
+
+		if (entry->relkind == RELKIND_RELATION)
+			spare_queue(entry->relid);
+	}
+}
+
+/* COPY takes the same lock first, and reports a missing table. */
+void
+mgrepl_written_before_copy(const CopyStmt *stmt)
+{
+	Oid			relid = InvalidOid;
+
+	if (stmt->is_from)
+		relid = RangeVarGetRelid(stmt->relation, RowExclusiveLock, true);
+	if (OidIsValid(relid))
+		spare_queue(relid);
+}
+
+/* ---- the heap's callbacks ---- */
+
+/* An applier writes a writeset's rows directly.  Only those of a statement concern this module. */
+static bool
+is_watched(Relation rel)
+{
+	return (!mgrepl_is_applier || mgrepl_statement_is_writing()) && replaces_trigger(rel);
+}
+
+static TupleTableSlot *
+fetch_version(Relation rel, ItemPointerData address)
+{
+	TupleTableSlot *row = table_slot_create(rel, NULL);
+
+	if (!table_tuple_fetch_row_version(rel, &address, SnapshotAny, row))
+		elog(ERROR, "could not fetch a written row of table \"%s\"", RelationGetRelationName(rel));
+	return row;
+}
+
+/* Does the slot hold the bytes that the heap has stored?  TOAST changes only a copy of them. */
+static bool
+is_as_stored(Relation rel, TupleTableSlot *row)
+{
+	HeapTuple	tuple;
+
+	if (!TTS_IS_BUFFERTUPLE(row) || row->tts_tupleDescriptor != RelationGetDescr(rel))
+		return false;
+	tuple = ExecFetchSlotHeapTuple(row, false, NULL);
+	return !HeapTupleHasExternal(tuple) && tuple->t_len <= TOAST_TUPLE_THRESHOLD;
+}
+
+static void
+note_written(Relation rel, TupleTableSlot *old, TupleTableSlot *new)
+{
+	TupleTableSlot *stored;
+
+	if (new == NULL || is_as_stored(rel, new))
+	{
+		note_change(rel, old, new);
+		return;
+	}
+	stored = fetch_version(rel, new->tts_tid);
+	note_change(rel, old, stored);
+	ExecDropSingleTupleTableSlot(stored);
+}
+
+/* The executor calls the heap in memory that lasts as long as the statement. */
+static MemoryContext
+enter_row_context(void)
+{
+	return MemoryContextSwitchTo(AllocSetContextCreate(CurrentMemoryContext, "mgrepl written row",
+													   ALLOCSET_DEFAULT_SIZES));
+}
+
+void
+mgrepl_written_inserted(Relation rel, TupleTableSlot **rows, int n)
+{
+	MemoryContext caller;
+
+	if (!is_watched(rel))
+		return;
+	caller = enter_row_context();
+	for (int i = 0; i < n; i++)
+	{
+		note_written(rel, NULL, rows[i]);
+		MemoryContextReset(CurrentMemoryContext);
+	}
+	MemoryContextDelete(MemoryContextSwitchTo(caller));
+}
+
+void
+mgrepl_written_replaced(Relation rel, ItemPointerData old, TupleTableSlot *new)
+{
+	MemoryContext caller;
+	TupleTableSlot *old_row;
+
+	if (!is_watched(rel))
+		return;
+	caller = enter_row_context();
+	old_row = fetch_version(rel, old);
+	note_written(rel, old_row, new);
+	ExecDropSingleTupleTableSlot(old_row);
+	MemoryContextDelete(MemoryContextSwitchTo(caller));
+}
