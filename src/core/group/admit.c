@@ -570,8 +570,11 @@ mg_on_join_request(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 		if (i < 0)
 			return;
 		node->peers[i].incarnation = fh->incarnation;
-		snprintf(node->peers[i].name, sizeof(node->peers[i].name), "%s", q.name);
 	}
+
+	/* A peer has no name if it was only told of another branch.  A refusal ends a vote's wait by name. */
+	if (node->peers[i].kind != MG_PEER_MEMBER)
+		snprintf(node->peers[i].name, sizeof(node->peers[i].name), "%s", q.name);
 	node->peers[i].heard_us = node->now_us;
 	mg_release_note_frame(node, i, fh);
 	if (is_at_work(node, &node->peers[i]))
