@@ -14,6 +14,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "core/buf.h"
@@ -60,6 +61,18 @@ give_up(mg_log *log, log_body *b)
 	*b = log->bodies[--log->n_bodies];
 }
 
+/* The space is not reserved, because on some file systems that takes as long as writing it. */
+static bool
+has_room(int fd, uint64_t bytes)
+{
+	struct statvfs fs;
+
+	if (fstatvfs(fd, &fs) != 0)
+		return false;
+	errno = ENOSPC;
+	return (uint64_t) fs.f_bavail * fs.f_frsize >= bytes;
+}
+
 static log_body *
 begin(mg_log *log, uint32_t number, uint64_t len)
 {
@@ -77,7 +90,7 @@ begin(mg_log *log, uint32_t number, uint64_t len)
 		return NULL;
 	log->n_bodies++;
 	atomic_fetch_add(&log->bytes, file_bytes(len));
-	if (mg_log_reserve(b->fd, file_bytes(len)))
+	if (has_room(b->fd, file_bytes(len)))
 		return b;
 	give_up(log, b);
 	return NULL;
