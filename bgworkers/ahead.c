@@ -10,11 +10,11 @@
  * - Any other error can come from what this process has cached.  It therefore exits, unless the
  *	 draft is its first, and the provider gives the draft to a new process.
  * - A new process votes at its second such error.  The first can be due to a concurrent commit.
+ *
+ * The first attempt for an open draft begins with its pieces.  An error in those does not count for
+ * these rules.  The draft is then applied from its start when it is complete.
  */
 #include "postgres.h"
-
-#include <fcntl.h>
-#include <unistd.h>
 
 #include "access/xact.h"
 #include "miscadmin.h"
@@ -25,9 +25,9 @@
 #include "utils/snapmgr.h"
 
 #include "bgworkers/applying.h"
+#include "bgworkers/pieces.h"
 #include "bgworkers/worker.h"
 #include "bgworkers/workers.h"
-#include "host/os/memory.h"
 #include "pg/apply/apply.h"
 #include "pg/apply/skipped_locks.h"
 #include "pg/commit/commit.h"
@@ -101,19 +101,10 @@ raise_canceled(void)
 static void
 open_draft(mg_writeset *ws)
 {
-	char		path[MAXPGPATH];
 	MgLongBlock *block = mgrepl_applying_long_block(draft_context, ahead->len);
-	int			fd;
 
-	mgrepl_ahead_path(path, sizeof(path), ahead->file);
-	fd = open(path, O_RDONLY | O_CLOEXEC);
-	if (fd >= 0)
-	{
-		block->of_file = true;
-		block->bytes = mg_memory_of_file(fd, block->len);
-		close(fd);
-	}
-	if (block->bytes == NULL || mg_writeset_open(block->bytes, block->len, ws) != MG_OK)
+	if (!mgrepl_applying_map_draft(block, ahead->file) ||
+		mg_writeset_open(block->bytes, block->len, ws) != MG_OK)
 		ereport(ERROR,
 				(errcode(ERRCODE_IO_ERROR), errmsg("could not read the file of the writeset")));
 	if (ws->header.database != mgrepl_database_number())
@@ -123,6 +114,7 @@ open_draft(mg_writeset *ws)
 	draft = mgrepl_confirm_draft_info(ws);
 	ahead->knows_base = draft.knows_base;
 	pg_write_barrier();
+	pg_atomic_write_u32(&ahead->is_early, 0);
 }
 
 static void
@@ -164,6 +156,24 @@ commit_at_seqno(const mg_writeset *ws)
 	mgrepl_count(MG_COUNTER_APPLIED_AHEAD, 1);
 }
 
+static void
+begin_transaction(void)
+{
+	SetCurrentStatementStartTimestamp();
+	StartTransactionCommand();
+	if (!mgrepl_ahead_works(which)) /* a cancel request before this transaction was dropped */
+		raise_canceled();
+}
+
+static bool
+is_open(void)
+{
+	bool		is_growing = pg_atomic_read_u64(&ahead->open_bytes) != 0;
+
+	pg_read_barrier();
+	return is_growing;
+}
+
 /* Applies the draft on top of at least "base", votes YES, and commits or prepares it. */
 static void
 apply_draft(uint64 base)
@@ -171,14 +181,18 @@ apply_draft(uint64 base)
 	mg_writeset ws;
 
 	mgrepl_trial_differs = false;
+	if (is_open())
+	{
+		(void) pg_atomic_exchange_u32(&ahead->is_early, 1);
+		begin_transaction();
+		mgrepl_pieces_apply(which, draft_context);
+	}
 	open_draft(&ws);
 	wait_for_base(Max(base, draft.base));
 	pg_atomic_write_u64(&ahead->base, mgrepl_order_committed());
 
-	SetCurrentStatementStartTimestamp();
-	StartTransactionCommand();
-	if (!mgrepl_ahead_works(which)) /* a cancel request before this transaction was dropped */
-		raise_canceled();
+	if (!IsTransactionState())
+		begin_transaction();
 	PushActiveSnapshot(GetTransactionSnapshot());
 
 	/*
@@ -357,6 +371,7 @@ end_draft(void)
 
 	has_draft = false;
 	mgrepl_apply_saves_locks = false;
+	pg_atomic_write_u32(&ahead->is_early, 0);
 	mgrepl_order_enlist(number, -1, 0);
 	pg_atomic_write_u32(&ahead->stage, MG_AHEAD_VOID);
 	busy = mgrepl_order_busy(number);
@@ -365,6 +380,20 @@ end_draft(void)
 	pg_write_barrier();
 	pg_atomic_write_u32(&ahead->stage, MG_AHEAD_NONE);
 	wake_provider();
+}
+
+/* As try_again(), after an error in the pieces of an open draft. */
+static bool
+try_again_after_pieces(const ErrorData *error)
+{
+	pg_atomic_write_u32(&ahead->meets_prepared, 0);
+	if (!is_wanted())
+		return false;
+	ereport(LOG,
+			(errmsg("mgrepl: stopped applying a running transaction of %s: %s",
+					mgrepl_worker_describe_member(ahead->rank.origin), error->message),
+			 errdetail("It will be applied from its start if it commits.")));
+	return !is_open();
 }
 
 static void
@@ -381,7 +410,10 @@ take_draft(void)
 	mgrepl_order_enlist(number, MgMyProcno(), MyProcPid);
 	while (again && (error = attempt(failures > 0 ? mgrepl_order_published() : 0)) != NULL)
 	{
-		again = try_again(error, ++attempts, &failures);
+		if (pg_atomic_exchange_u32(&ahead->is_early, 0) != 0)
+			again = try_again_after_pieces(error);
+		else
+			again = try_again(error, ++attempts, &failures);
 		FreeErrorData(error);
 	}
 	end_draft();

@@ -3,6 +3,7 @@
  */
 #include "postgres.h"
 
+#include <fcntl.h>
 #include <signal.h>
 
 #include "access/xact.h"
@@ -133,6 +134,17 @@ mgrepl_applying_writeset(const mg_writeset *ws, uint64 seqno)
 	mgrepl_environment_reset();
 }
 
+void
+mgrepl_applying_piece(const mg_writeset *so_far)
+{
+	mgrepl_fit_require_open(so_far);
+	mgrepl_readers_begin(MG_AHEAD_SEQNO, 0);
+	time_left_ms = work_left_ms = 0;
+	current_seqno = MG_AHEAD_SEQNO;
+	mgrepl_apply_piece(so_far);
+	current_seqno = 0;
+}
+
 bool
 mgrepl_applying_timed_out(void)
 {
@@ -197,6 +209,22 @@ mgrepl_applying_long_block(MemoryContext context, uint64 len)
 	block->end.arg = block;
 	MemoryContextRegisterResetCallback(context, &block->end);
 	return block;
+}
+
+bool
+mgrepl_applying_map_draft(MgLongBlock *block, uint32 file)
+{
+	char		path[MAXPGPATH];
+	int			fd;
+
+	mgrepl_ahead_path(path, sizeof(path), file);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		return false;
+	block->of_file = true;
+	block->bytes = mg_memory_of_file(fd, block->len);
+	close(fd);
+	return block->bytes != NULL;
 }
 
 /*

@@ -31,6 +31,9 @@ extern void mgrepl_applying_unwatch(void);
  */
 extern void mgrepl_applying_writeset(const mg_writeset *ws, uint64 seqno);
 
+/* The same for mgrepl_apply_piece().  A piece runs no code that needs a time limit. */
+extern void mgrepl_applying_piece(const mg_writeset *so_far);
+
 /* Call this after each attempt at a draft.  Was it canceled because of its statement_timeout? */
 extern bool mgrepl_applying_timed_out(void);
 
@@ -47,5 +50,8 @@ typedef struct MgLongBlock
 } MgLongBlock;
 
 extern MgLongBlock *mgrepl_applying_long_block(MemoryContext context, uint64 len);
+
+/* Maps a draft's file (pg/node/ahead.h) as the block's bytes.  Returns false if it cannot. */
+extern bool mgrepl_applying_map_draft(MgLongBlock *block, uint32 file);
 
 #endif							/* MGREPL_BGWORKERS_APPLYING_H */

@@ -20,6 +20,7 @@
 #include "bgworkers/maintainer.h"
 #include "bgworkers/maintainer_task.h"
 #include "bgworkers/worker.h"
+#include "pg/conflict/awaited.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/node/donor.h"
 #include "pg/node/error_policy.h"
@@ -50,58 +51,26 @@ runs_lane(int pid, MgTaskLane lane)
 	return type != NULL && strcmp(type, kinds[lane].type) == 0;
 }
 
-/* This takes no lock, and usually spares the caller a copy of the lock table. */
-static bool
-may_have_waiter(int pid)
-{
-	for (uint32 i = 0; i < ProcGlobal->allProcCount; i++)
-		if (ProcGlobal->allProcs[i].waitStatus == PROC_WAIT_STATUS_WAITING &&
-			ProcGlobal->allProcs[i].pid != pid)
-			return true;
-	return false;
-}
-
 /*
- * Does a process wait for this lock?  Only locks on relations and virtual transactions are held for
- * long.  VACUUM releases ACCESS EXCLUSIVE by itself, and the analyzer stops waiting by itself.
+ * Only locks on relations and virtual transactions are held for long.  VACUUM releases ACCESS
+ * EXCLUSIVE by itself, and the analyzer stops waiting by itself.
  */
-static bool
-is_awaited(const LockInstanceData *held, const LockData *locks)
+static LOCKMASK
+blocking_modes(const LockInstanceData *held, int waiter_pid)
 {
-	LOCKMASK	modes = held->holdMask & ~LOCKBIT_ON(AccessExclusiveLock);
-	LockMethod	method = GetLockTagsMethodTable(&held->locktag);
-
-	if (held->locktag.locktag_type != LOCKTAG_RELATION &&
-		held->locktag.locktag_type != LOCKTAG_VIRTUALTRANSACTION)
-		return false;
-	for (int i = 0; i < locks->nelements; i++)
-	{
-		const LockInstanceData *other = &locks->locks[i];
-
-		if (other->waitLockMode != NoLock && other->pid != held->pid &&
-			memcmp(&other->locktag, &held->locktag, sizeof(LOCKTAG)) == 0 &&
-			(method->conflictTab[other->waitLockMode] & modes) != 0 &&
-			!runs_lane(other->pid, MG_LANE_ANALYZE))
-			return true;
-	}
-	return false;
+	if ((held->locktag.locktag_type != LOCKTAG_RELATION &&
+		 held->locktag.locktag_type != LOCKTAG_VIRTUALTRANSACTION) ||
+		runs_lane(waiter_pid, MG_LANE_ANALYZE))
+		return 0;
+	return held->holdMask & ~LOCKBIT_ON(AccessExclusiveLock);
 }
 
 static void
 cancel_if_blocking(void)
 {
 	int			pid = mgrepl_tasks_get_worker();
-	bool		is_blocking = false;
-	LockData   *locks;
 
-	if (!runs_lane(pid, MG_LANE_STORAGE) || !may_have_waiter(pid))
-		return;
-	locks = GetLockStatusData();
-	for (int i = 0; i < locks->nelements && !is_blocking; i++)
-		is_blocking = locks->locks[i].pid == pid && is_awaited(&locks->locks[i], locks);
-	pfree(locks->locks);
-	pfree(locks);
-	if (is_blocking)
+	if (runs_lane(pid, MG_LANE_STORAGE) && mgrepl_process_is_awaited(pid, blocking_modes))
 	{
 		mgrepl_tasks_ask_to_yield();
 		(void) kill(pid, SIGINT);

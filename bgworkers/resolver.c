@@ -134,8 +134,12 @@ look_after(int i, bool *fresh)
 		return false;
 	}
 
+	/* Nobody is aborted for an open draft, which gives up by itself. */
 	if (works_in_vain(i))
 		(void) kill(pid, SIGINT);
+	else if (i >= MG_MONITOR_AHEAD &&
+			 pg_atomic_read_u32(&mgrepl_shared->ahead[i - MG_MONITOR_AHEAD].is_early) != 0)
+		return true;
 	else if (mgrepl_proc(procno)->waitStatus == PROC_WAIT_STATUS_WAITING && !mgrepl_readers_just_checked(i) &&
 			 !mgrepl_takeover_resolve(pid, busy) && mgrepl_bfabort_resolve(pid, busy) == 0)
 		mgrepl_beside_prepared_resolve(i, pid, busy);

@@ -13,6 +13,9 @@
  *
  * A draft can wait for readers for a long time (pg/conflict/readers.h).  It gives up its process
  * first, and waits for another one.
+ *
+ * An open draft gets a process before its file is complete, if no other draft needs one.  It gets
+ * one only once, and the core hears no vote on it until it is complete.
  */
 #include "postgres.h"
 
@@ -61,7 +64,8 @@ typedef struct Draft
 	uint32		database;
 	int			fd;				/* -1: the file is complete */
 	mg_trial_vote told;			/* to the core */
-	uint64		len;
+	uint64		len;			/* of the file so far */
+	bool		may_start_early;	/* it began as an open draft, and has had no process */
 	int			process;		/* index in the pool; -1: none */
 	int			deaths;			/* processes that ended without a result */
 	int			losses;			/* times that it was rolled back after its vote */
@@ -222,16 +226,28 @@ begin(const MgDraftPiece *p)
 		return NULL;
 	drafts[i] = (Draft) {
 		.number = p->number,.member = p->member,.peer = p->peer,.is_short = p->is_short,
-		.file = last_file,.fd = fd,.len = p->total,.process = -1
+		.file = last_file,.fd = fd,.may_start_early = p->is_open,.process = -1
 	};
 	n_drafts = Max(n_drafts, i + 1);
 	return &drafts[i];
+}
+
+/* Tells the draft's process how long the file is, and whether it is complete. */
+static void
+publish_length(const Draft *d)
+{
+	MgAhead    *ahead = &mgrepl_shared->ahead[d->process];
+
+	ahead->len = d->len;
+	pg_write_barrier();
+	pg_atomic_write_u64(&ahead->open_bytes, d->fd >= 0 ? d->len : 0);
 }
 
 void
 mgrepl_ahead_take(const MgDraftPiece *p)
 {
 	Draft	   *d = find(p->member, p->number);
+	uint8		header[MG_WRITESET_HEADER_BYTES];
 
 	if (d != NULL && p->offset == 0)
 	{
@@ -243,18 +259,25 @@ mgrepl_ahead_take(const MgDraftPiece *p)
 	if (d == NULL || d->fd < 0)
 		return;
 	if (!write_all(d->fd, p->bytes, p->len, (off_t) p->offset))
-		give_up(d, MG_TRIAL_ABSTAIN, NULL);
-	else if (p->offset + p->len == p->total)
 	{
-		uint8		header[MG_WRITESET_HEADER_BYTES];
-
-		if (pread(d->fd, header, sizeof(header), 0) == sizeof(header))
-			d->database = mg_writeset_peek_database(header);
+		give_up(d, MG_TRIAL_ABSTAIN, NULL);
+		return;
+	}
+	d->len = p->offset + p->len;
+	if (p->offset < MG_WRITESET_HEADER_BYTES && pread(d->fd, header, sizeof(header), 0) == sizeof(header))
+		d->database = mg_writeset_peek_database(header);
+	if (!p->is_open && d->len == p->total)
+	{
 		close(d->fd);
 		d->fd = -1;
 		d->since_us = mgrepl_me.now;
-		mgrepl_me.replica.again = true;
 	}
+	if (d->process >= 0)
+	{
+		publish_length(d);
+		mgrepl_wake(*(volatile int *) &mgrepl_shared->ahead[d->process].procno);
+	}
+	mgrepl_me.replica.again |= d->fd < 0 || d->may_start_early;
 }
 
 /* ---- the pool ---- */
@@ -295,11 +318,12 @@ assign(Draft *d, int i)
 	pg_atomic_write_u64(&reader_wait(i)->waited_us, (uint64) d->waited_us);
 	pg_atomic_write_u64(&reader_wait(i)->exporter, 0);
 	d->waited_us = 0;
+	d->may_start_early = false;
 	d->process = i;
 	d->since_us = mgrepl_me.now;
 	pool[i] = (Process) {.draft = d};
 	ahead->file = d->file;
-	ahead->len = d->len;
+	publish_length(d);
 	ahead->database = d->database;
 	ahead->fresh = d->deaths > 0;
 	ahead->rank.origin = d->member;
@@ -377,6 +401,15 @@ apply_again(Draft *d)
 	assign(d, d->process);
 }
 
+/* Takes the process away from a draft, which then waits for another one. */
+static void
+detach(Draft *d)
+{
+	stop_process(d->process);
+	pool[d->process].draft = NULL;
+	d->process = -1;
+}
+
 static void
 watch_process(int i)
 {
@@ -393,6 +426,14 @@ watch_process(int i)
 		signal_process(i, SIGTERM);
 	if (d == NULL)
 		return;
+	if (d->fd >= 0)
+	{
+		if (stage == MG_AHEAD_NONE)
+			detach(d);
+		else if (stage == MG_AHEAD_WANTED && pg_atomic_read_u32(&ahead->pid) == 0)
+			start_process(i);
+		return;
+	}
 
 	pg_read_barrier();
 	if (vote >= MG_TRIAL_YES && d->told < MG_TRIAL_YES)
@@ -484,9 +525,7 @@ suspend(Draft *d)
 {
 	d->waited_us = (int64) pg_atomic_read_u64(&reader_wait(d->process)->waited_us);
 	d->since_us = mgrepl_me.now + SUSPEND_US;
-	stop_process(d->process);
-	pool[d->process].draft = NULL;
-	d->process = -1;
+	detach(d);
 }
 
 /* Of two applied drafts.  One that keeps readers out would later have to abort those it lets in. */
@@ -504,6 +543,7 @@ evict_for(const Draft *waiting)
 {
 	Draft	   *cheapest = NULL;
 	Draft	   *blocked = NULL;
+	Draft	   *early = NULL;
 
 	for (int i = 0; i < MGREPL_AHEAD_MAX; i++)
 	{
@@ -513,13 +553,17 @@ evict_for(const Draft *waiting)
 			return;				/* that one is about to become free */
 		if (d == NULL || (d->is_short && !waiting->is_short && !has_room_for_long()))
 			continue;
+		if (d->fd >= 0 && (early == NULL || d->len < early->len))
+			early = d;
 		if (d->told == MG_TRIAL_YES && d->seqno == 0 &&
 			(cheapest == NULL || is_cheaper(d, cheapest)))
 			cheapest = d;
 		if (waits_for_readers(d) && (blocked == NULL || d->since_us < blocked->since_us))
 			blocked = d;
 	}
-	if (blocked != NULL && mgrepl_me.now - waiting->since_us > EVICT_MIN_US)
+	if (early != NULL)
+		detach(early);
+	else if (blocked != NULL && mgrepl_me.now - waiting->since_us > EVICT_MIN_US)
 		suspend(blocked);
 	else if (cheapest != NULL &&
 			 mgrepl_me.now - waiting->since_us > cheapest->took_us + EVICT_MIN_US)
@@ -545,6 +589,20 @@ report_long_apply(void)
 			 errdetail("Queries on this node wait for it, and load balancers avoid the node.")));
 }
 
+/* Call when no complete draft waits. */
+static void
+start_open_drafts(void)
+{
+	for (Draft *d = drafts; d < drafts + n_drafts && has_room_for_long(); d++)
+	{
+		int			i;
+
+		if (d->number != 0 && d->may_start_early && d->len > MG_WRITESET_HEADER_BYTES &&
+			(i = free_process(d)) >= 0)
+			assign(d, i);
+	}
+}
+
 void
 mgrepl_ahead_advance(void)
 {
@@ -561,7 +619,10 @@ mgrepl_ahead_advance(void)
 	while ((d = oldest_waiting(has_room_for_long())) != NULL && (i = free_process(d)) >= 0)
 		assign(d, i);
 	if (d == NULL && (d = oldest_waiting(true)) == NULL)
+	{
+		start_open_drafts();
 		return;
+	}
 	some_wait |= mgrepl_me.now - d->since_us < EAGER_US;
 	for (i = 0; i < n_drafts; i++)
 		if (drafts[i].number != 0 && drafts[i].fd < 0 && drafts[i].process < 0)

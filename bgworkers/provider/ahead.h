@@ -20,6 +20,7 @@ typedef struct MgDraftPiece
 	uint64		number;			/* of the draft */
 	uint64		offset;
 	uint64		total;
+	bool		is_open;		/* the draft still grows, and "total" is not final */
 	bool		is_short;		/* by its origin's estimate */
 	const char *bytes;
 	size_t		len;

@@ -340,7 +340,7 @@ static void
 take_draft(const mg_effect *e, const char *bytes)
 {
 	MgDraftPiece piece = {.member = e->member,.peer = e->peer,.number = e->seqno,.offset = e->offset,.total = e->total,
-		.is_short = e->ok,.bytes = bytes,.len = e->len};
+		.is_open = e->is_open,.is_short = e->ok,.bytes = bytes,.len = e->len};
 
 	mgrepl_ahead_take(&piece);
 }

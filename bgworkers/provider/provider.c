@@ -502,6 +502,7 @@ round_inputs(void)
 	mgrepl_provider_serve_mailboxes();
 	mgrepl_volumes_watch();
 	mgrepl_provider_spool_advance();
+	mgrepl_provider_follow_streams();
 	if (!mg_replica_take_flush(&mgrepl_me.replica))
 		mgrepl_provider_disk_is_broken(mgrepl_me.replica.trouble);
 	if (!mg_replica_gathers(&mgrepl_me.replica))

@@ -200,6 +200,7 @@ extern void mgrepl_provider_answer(bool ok, const char *message, const char *hin
 extern void mgrepl_provider_spool_end(uint32 i);
 extern void mgrepl_provider_spool_forget(uint32 slot_no);
 extern void mgrepl_provider_spool_advance(void);
+extern void mgrepl_provider_follow_streams(void);
 extern void mgrepl_provider_take_submissions(void);
 extern bool mgrepl_provider_give_up_ring(void);
 extern bool mgrepl_provider_holds_no_longer(void);

@@ -2,7 +2,8 @@
  * bgworkers/provider/slots.c - what backends hand over, and what they are told.
  *
  * A slot of shared memory holds a small writeset; a large one lies in a file, which is
- * read piece by piece, so that no round waits for it.
+ * read piece by piece, so that no round waits for it.  The file of a running transaction
+ * (pg/capture/stream.h) is read in the same way, and becomes an open draft.
  */
 #include "postgres.h"
 
@@ -15,6 +16,7 @@
 #include "bgworkers/provider/provider_int.h"
 #include "bgworkers/provider/reservations.h"
 #include "host/os/removal.h"
+#include "pg/node/ahead.h"
 #include "pg/node/counters.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
@@ -114,17 +116,16 @@ spool_void(uint32 i, const char *why)
 	mgrepl_provider_spool_end(i);
 }
 
-/* Hands over the next piece; false: it cannot be read. */
+/* Makes the next bytes before "end" those of the input.  False, with errno: they cannot be read. */
 static bool
-spool_feed(SpoolJob *job)
+read_piece(int fd, uint64 offset, uint64 end, mg_input *in)
 {
-	mg_input	in = mgrepl_provider_input(MG_IN_SUBMIT);
 	ssize_t		n;
 
 	if (mgrepl_me.spool == NULL)
 		mgrepl_me.spool = MemoryContextAlloc(TopMemoryContext, SPOOL_PIECE_BYTES);
 	do
-		n = pread(job->fd, mgrepl_me.spool, Min(job->len - job->at, SPOOL_PIECE_BYTES), job->at);
+		n = pread(fd, mgrepl_me.spool, Min(end - offset, SPOOL_PIECE_BYTES), (off_t) offset);
 	while (n < 0 && errno == EINTR);
 	if (n <= 0)
 	{
@@ -132,16 +133,132 @@ spool_feed(SpoolJob *job)
 			errno = EIO;		/* it is shorter than its backend has written it */
 		return false;
 	}
+	in->bytes = mgrepl_me.spool;
+	in->len = n;
+	in->offset = offset;
+	return true;
+}
+
+/* ---- running transactions ---- */
+
+/* What this process knows of a slot's file */
+typedef struct Stream
+{
+	uint64		id;				/* MgSlot.stream_id */
+	bool		has_begun;		/* the core has taken bytes of it */
+	bool		is_over;		/* no more of it goes to an open draft */
+} Stream;
+
+static Stream *streams = NULL;	/* one for each slot */
+
+static void
+void_open_draft(uint32 slot_no)
+{
+	mg_input	in = mgrepl_provider_input(MG_IN_OPEN_DRAFT);
+
+	in.slot = (int32) slot_no;
+	if (mg_node_open_bytes(mgrepl_me.node, in.slot) > 0)
+		mgrepl_provider_step(&in);
+}
+
+/*
+ * Gives the core the next bytes, and returns true if it should get more.  A draft begins with the
+ * leader alone, so that trying again for each piece costs little while no lane is free.
+ */
+static bool
+feed_stream(uint32 slot_no, Stream *stream)
+{
+	MgSlot	   *slot = mgrepl_slot(slot_no);
+	mg_input	in = mgrepl_provider_input(MG_IN_OPEN_DRAFT);
+	uint64		taken = mg_node_open_bytes(mgrepl_me.node, (int32) slot_no);
+	uint64		written = pg_atomic_read_u64(&slot->stream_bytes);
+	char		path[MAXPGPATH];
+	bool		is_read;
+	int			fd;
+
+	if (taken >= written)
+		return false;
+	mgrepl_stream_path(path, sizeof(path), slot_no);
+	fd = stream->has_begun && taken == 0 ? -1 : open(path, O_RDONLY | PG_BINARY | O_CLOEXEC);
+	is_read = fd >= 0 && read_piece(fd, taken, taken > 0 ? written : MG_WRITESET_HEADER_BYTES, &in);
+	if (fd >= 0)
+		mg_close_aside(fd);
+
+	/* The backend may have begun another file, or renamed this one for its submission. */
+	pg_read_barrier();
+	if (!is_read || pg_atomic_read_u64(&slot->stream_id) != stream->id)
+	{
+		stream->is_over = true;
+		return false;
+	}
+	in.slot = (int32) slot_no;
+	mgrepl_provider_step(&in);
+	taken = mg_node_open_bytes(mgrepl_me.node, in.slot);
+	stream->has_begun |= taken > 0;
+	return taken > 0 && taken < written;
+}
+
+void
+mgrepl_provider_follow_streams(void)
+{
+	MgShared   *s = mgrepl_shared;
+
+	if (pg_atomic_read_u32(&s->streams_changed) == 0)
+		return;
+	(void) pg_atomic_exchange_u32(&s->streams_changed, 0);
+	if (streams == NULL)
+		streams = MemoryContextAllocZero(TopMemoryContext, s->n_slots * sizeof(Stream));
+	for (uint32 slot_no = 0; slot_no < s->n_slots; slot_no++)
+	{
+		Stream	   *stream = &streams[slot_no];
+		uint64		id = pg_atomic_read_u64(&mgrepl_slot(slot_no)->stream_id);
+
+		pg_read_barrier();
+		if (id != stream->id)
+		{
+			void_open_draft(slot_no);
+			*stream = (Stream) {.id = id};
+		}
+		if (id != 0 && !stream->is_over && feed_stream(slot_no, stream))
+		{
+			pg_atomic_write_u32(&s->streams_changed, 1);
+			mgrepl_me.replica.again = true;
+		}
+	}
+}
+
+/* Returns the length of the open draft that the slot's submission continues, or 0. */
+static uint64
+take_over_stream(uint32 slot_no)
+{
+	MgSlot	   *slot = mgrepl_slot(slot_no);
+
+	if (streams == NULL)
+		return 0;
+	streams[slot_no].is_over = true;
+	if (!slot->continues_stream || streams[slot_no].id != pg_atomic_read_u64(&slot->stream_id))
+		void_open_draft(slot_no);
+	return mg_node_open_bytes(mgrepl_me.node, (int32) slot_no);
+}
+
+/* ---- submissions ---- */
+
+/* Hands over the next piece; false: it cannot be read. */
+static bool
+spool_feed(SpoolJob *job, bool continues_draft)
+{
+	mg_input	in = mgrepl_provider_input(MG_IN_SUBMIT);
+
+	if (!read_piece(job->fd, job->at, job->len, &in))
+		return false;
 	in.slot = (int32) job->slot;
 	in.flags = job->flags;
 	in.seqno = mgrepl_slot(job->slot)->cost_ms;
 	in.trial_ms = mgrepl_slot(job->slot)->trial_ms;
 	in.last_seen = job->last_seen;
-	in.bytes = mgrepl_me.spool;
-	in.len = n;
-	in.offset = job->at;
 	in.total = job->len;
-	job->at += n;
+	in.up = continues_draft;
+	job->at += in.len;
 	mgrepl_provider_step(&in);
 	return true;
 }
@@ -171,7 +288,8 @@ spool_begin(uint32 slot_no)
 	*job = (SpoolJob) {.slot = slot_no,.len = slot->len,.flags = slot->durability,.last_seen = slot->last_seen};
 	mgrepl_spool_path(path, sizeof(path), slot_no);
 	job->fd = open(path, O_RDONLY | PG_BINARY | O_CLOEXEC);
-	ok = job->fd >= 0 && spool_feed(job);
+	job->at = take_over_stream(slot_no);
+	ok = job->fd >= 0 && spool_feed(job, job->at > 0);
 	mgrepl_seen_forget(slot_no);	/* now the core holds it */
 	if (!ok)
 	{
@@ -214,7 +332,7 @@ mgrepl_provider_spool_advance(void)
 			continue;
 		}
 		pieces--;
-		if (!spool_feed(job))
+		if (!spool_feed(job, false))
 		{
 			describe_failure(reason);
 			spool_void(i, reason);

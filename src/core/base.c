@@ -110,7 +110,14 @@ heap_cut(void *block, uint64_t bytes, uint64_t to)
 	return NULL;
 }
 
-mg_long_memory mg_long = {heap_alloc, heap_cut};
+static void *
+heap_grow(void *block, uint64_t bytes, uint64_t to)
+{
+	MG_ASSERT(to > bytes);
+	return mg_realloc(block, to);
+}
+
+mg_long_memory mg_long = {heap_alloc, heap_cut, heap_grow};
 
 /* ---- UUIDs ---- */
 

@@ -50,7 +50,7 @@ typedef struct mg_gtid
  * node halts at a number that it does not know.  docs/internals/releases.md has them all.
  */
 #define MG_PROTOCOL_VERSION		3
-#define MG_WRITESET_VERSION		4		/* the lowest that suffices is written */
+#define MG_WRITESET_VERSION		5		/* the lowest that suffices is written */
 #define MG_LOG_VERSION			1
 
 /* A record's place.  Valid until the log recycles or cuts the segment. */
@@ -112,11 +112,14 @@ extern void mg_free(void *p);
  * alloc: NULL, there is no room now; never with `must`, then it is memory if need be.
  * cut: shortens the block from `bytes` to `to` bytes, because to give back many pages takes
  * long; to 0: it is gone.  Returns where it is.
+ * grow: lengthens the block without copying it.  Returns where it is, or NULL if there is no room;
+ * the block is then unchanged.
  */
 typedef struct mg_long_memory
 {
 	void	   *(*alloc) (uint64_t bytes, bool must);
 	void	   *(*cut) (void *block, uint64_t bytes, uint64_t to);
+	void	   *(*grow) (void *block, uint64_t bytes, uint64_t to);
 } mg_long_memory;
 
 extern mg_long_memory mg_long;

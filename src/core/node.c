@@ -10,6 +10,7 @@
  * (more states than one can hold in mind), and acknowledging single entries
  * instead of a position (quadratic traffic, no batching).
  */
+#include "core/draft/open.h"
 #include "core/group/group.h"
 
 #include <stdio.h>
@@ -176,6 +177,23 @@ on_submit_go(mg_node *node, const mg_input *in)
 		upload_send(node, in, u);
 }
 
+/* Returns the upload that this first piece begins, or NULL if it was refused. */
+static mg_upload *
+begin_upload(mg_node *node, const mg_input *in)
+{
+	mg_upload  *open = in->up ? mg_open_draft_of_slot(node, in->slot) : NULL;
+	mg_upload  *u = NULL;
+	const char *why = in->total > MG_WRITESET_BYTES_MAX ? "the writeset is larger than the protocol allows" :
+		node->payload_bytes > 0 && node->payload_bytes + mg_in_memory(node, in->total) > MG_PAYLOAD_BYTES_MAX ?
+		"too many large transactions are being replicated" : why_not_take(node);
+
+	if (why == NULL)
+		u = open != NULL ? mg_open_draft_submit(node, open, in) : mg_upload_begin(node, in);
+	if (u == NULL)
+		refuse(node, in->slot, why != NULL ? why : NO_ROOM);
+	return u;
+}
+
 /* A large one comes in pieces.  From the first on its last_seen counts. */
 static void
 on_submit_piece(mg_node *node, const mg_input *in)
@@ -183,36 +201,24 @@ on_submit_piece(mg_node *node, const mg_input *in)
 	mg_upload  *u = mg_upload_find(node, in->slot);
 	const char *why = NULL;
 
-	if (u == NULL && in->offset > 0)
-		return;					/* it has been refused */
-	if (u != NULL && in->offset == 0)
+	if (in->offset == 0 || in->up)
 	{
-		mg_upload_end(node, u);	/* the slot's next transaction */
-		u = NULL;
+		if (u != NULL)
+			mg_upload_end(node, u); /* the slot's next transaction */
+		u = begin_upload(node, in);
 	}
 	if (u == NULL)
-	{
-		why = in->total > MG_WRITESET_BYTES_MAX ? "the writeset is larger than the protocol allows" :
-			node->payload_bytes > 0 && node->payload_bytes + mg_in_memory(node, in->total) > MG_PAYLOAD_BYTES_MAX ?
-			"too many large transactions are being replicated" : why_not_take(node);
-		if (why == NULL)
-		{
-			u = mg_upload_begin(node, in);
-			if (u == NULL)
-				why = NO_ROOM;
-		}
-		if (why != NULL)
-		{
-			refuse(node, in->slot, why);
-			return;
-		}
-	}
-	if (!mg_upload_take(u, in))
+		return;					/* it has been refused */
+	if (u->is_open && !mg_open_draft_extend(node, u, in))
+		why = NO_ROOM;
+	else if (!mg_upload_take(u, in))
 		why = "the parts of the writeset arrived in the wrong order";
-	else if (u->a.got < u->a.len)
+	else if (u->is_open || u->a.got < u->a.len)
 		return;
 	else if (!mg_upload_is_right(u))
 		why = "the writeset has an incorrect checksum";
+	else if (u->draft != 0)
+		return;					/* it has been an open draft, and keeps its number */
 	if (why != NULL)
 	{
 		refuse(node, in->slot, why);
@@ -557,6 +563,9 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 			mg_upload_refuse(node, mg_upload_find(node, in->slot), in->up ? MG_UNSENT_YIELDED : MG_UNSENT_NOT_READY, 0,
 							 in->text != NULL ? in->text : "the client abandoned the commit");
 			break;
+		case MG_IN_OPEN_DRAFT:
+			mg_on_open_input(node, in, why_not_take(node) == NULL);
+			break;
 		case MG_IN_SUBMIT_GO:
 			on_submit_go(node, in);
 			break;
@@ -753,6 +762,7 @@ mg_node_free(mg_node *node)
 		mg_buf_free(&node->peers[i].out);
 		mg_buf_free(&node->peers[i].batch.frame);
 	}
+	mg_open_drafts_end(node);
 	while (node->n_uploads > 0)
 		mg_upload_end(node, &node->uploads[0]);
 	mg_payloads_tidy(node, true);
@@ -787,6 +797,7 @@ mg_node_wants_tick(const mg_node *node)
 	return (mg_state_is_joining(node->state) && !node->over) || node->ack_lazy_us != 0 || node->appended < node->ordered ||
 		node->no_leader_us != 0 || node->leave_asked || node->more_to_deliver || node->n_large > 0 || node->n_uploads > 0 ||
 		mg_slow_leader_wants_tick(node) || (node->leading && node->order_gathers) ||
+		mg_open_drafts_are_in_transit(node) ||
 		(node->probe != 0 && mg_active(node)) || mg_reads_wants_tick(node) || mg_lock_leader_wants_tick(node);
 }
 

@@ -159,7 +159,11 @@ typedef enum mg_input_type
 	MG_IN_SUBMIT,				/* slot, flags (MG_ENTRY_*, MG_SUBMIT_ORDINARY), last_seen, bytes: a writeset; or, with offset and
 								 * total, a piece of one, in order: it is sent when the last is there.
 								 * With trial_ms, only after a trial, and SHOWN is said first.  seqno, if not 0: the
-								 * milliseconds needed to apply it; it is then a draft even without a trial */
+								 * milliseconds needed to apply it; it is then a draft even without a trial.
+								 * up: this first piece continues the slot's open draft, and has its length as offset */
+	MG_IN_OPEN_DRAFT,			/* slot, offset, bytes: the next bytes of a streamed writeset whose transaction still runs
+								 * (core/draft/open.h).  Offset 0 begins it, and no bytes void it.  There is no answer;
+								 * mg_node_open_bytes() tells whether the node has taken them */
 	MG_IN_SUBMIT_VOID,			/* slot, text (why, or NULL): it is not to be sent, or the rest of its pieces will
 								 * not come.  REFUSED answers if this came in time; else another answer is out already.
 								 * up: it yields to another writeset */
@@ -275,7 +279,8 @@ typedef enum mg_effect_type
 								 * what followed them may have been sent before it */
 	MG_FX_AHEAD,				/* peer, member, seqno: a number; offset, total, at, len: a piece of that draft, in
 								 * order.  One at offset 0 begins (anew); total 0 (and no peer): it is void.  When it is
-								 * whole, and applied or not to be, input AHEAD.  ok: it is known to be short */
+								 * whole, and applied or not to be, input AHEAD.  ok: it is known to be short.
+								 * is_open: it is still growing, and total is its length so far */
 	MG_FX_STATE,				/* the state or the view changed */
 	MG_FX_EVICTED,				/* the cluster went on without this node: make a new one and join.  ok: it
 								 * keeps its identity, so start the new one as after a crash of the process */
@@ -322,6 +327,7 @@ typedef struct mg_effect
 	size_t		at;				/* bytes or text: offset into effects->bytes */
 	size_t		len;
 	size_t		hint_at;		/* text, 0-terminated */
+	bool		is_open;		/* AHEAD */
 	uint64_t	offset;			/* of a piece of a log record ... */
 	uint64_t	total;			/* ... which has so many bytes */
 	uint32_t	body;			/* a number that the core gives, 0: none */
@@ -352,6 +358,9 @@ extern void mg_node_check_all(const mg_node *node);
 
 /* The last round has stopped for its length alone: the next one is due at once. */
 extern bool mg_node_has_more(const mg_node *node);
+
+/* Returns the length of the slot's open draft, or 0 if it has none. */
+extern uint64_t mg_node_open_bytes(mg_node *node, int32_t slot);
 
 /* Would it take a small writeset now? */
 extern bool mg_node_takes_submissions(mg_node *node);

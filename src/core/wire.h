@@ -85,6 +85,7 @@ typedef enum mg_msg_type
 	MG_MSG_FORWARD,				/* u64 seqno, u16 partners, an entry's header, and its payload unless the receiver is
 								 * the origin (core/partner/partner.h) */
 	MG_MSG_BATCH,				/* as in core/partner/partner.h */
+	MG_MSG_OPEN_DRAFT,			/* as DRAFT, with the length so far (core/draft/open.h) */
 	MG_MSG_TYPE_COUNT
 } mg_msg_type;
 

@@ -10,6 +10,8 @@
  */
 #include "core/writeset.h"
 
+#define STREAMED_VERSION	5
+
 /* Offsets in the header. */
 enum
 {
@@ -139,6 +141,8 @@ mg_keys_normalize(mg_key *keys, uint32_t *n)
 static uint16_t
 version_for(const mg_writeset_header *header)
 {
+	if ((header->flags & MG_WS_STREAMED) != 0)
+		return STREAMED_VERSION;
 	if ((header->flags & MG_WS_COMPRESSED) != 0)
 		return 4;
 	if ((header->flags & MG_WS_UPGRADED) != 0)
@@ -205,18 +209,57 @@ mg_writeset_header_encode(const mg_writeset_header *header, uint32_t crc,
 	encode(header, crc, to);
 }
 
+uint32_t
+mg_writeset_leader_encode(uint32_t database, uint8_t to[MG_WRITESET_HEADER_BYTES])
+{
+	static const uint8_t crc_of_nothing[sizeof(uint32_t)];
+
+	encode(&(mg_writeset_header) {.flags = MG_WS_STREAMED,.database = database},
+		   mg_crc32c(0, crc_of_nothing, sizeof(crc_of_nothing)), to);
+	return header_crc(to);
+}
+
+void
+mg_writeset_trailer_encode(mg_writeset_header *header, uint32_t crc,
+						   uint8_t to[MG_WRITESET_TRAILER_BYTES])
+{
+	header->total_len = total_len(header) + MG_WRITESET_TRAILER_BYTES;
+	MG_ASSERT(header->total_len <= MG_WRITESET_BYTES_MAX);
+	encode(header, 0, to);
+	mg_store_u32(to + MG_WRITESET_HEADER_BYTES, mg_crc32c(crc, to, MG_WRITESET_HEADER_BYTES));
+}
+
 /* ---- decoding ---- */
+
+static bool
+is_streamed(const uint8_t *p)
+{
+	return mg_load_u16(p + AT_FLAGS) == MG_WS_STREAMED && mg_load_u16(p + AT_VERSION) >= STREAMED_VERSION;
+}
 
 /* Magic, version, flags, lengths: everything that one can tell from the header. */
 static mg_status
 open_header(const uint8_t *p, size_t len, mg_writeset_header *header)
 {
+	const uint8_t *first = p;
+	size_t		trailer_bytes = 0;
+
 	if (len < MG_WRITESET_HEADER_BYTES)
 		return MG_E_TRUNCATED;
 	if (mg_load_u32(p + AT_MAGIC) != MG_WRITESET_MAGIC)
 		return MG_E_FORMAT;
 	if (mg_load_u16(p + AT_VERSION) == 0 || mg_load_u16(p + AT_VERSION) > MG_WRITESET_VERSION)
 		return MG_E_VERSION;
+	if (is_streamed(p))
+	{
+		trailer_bytes = MG_WRITESET_TRAILER_BYTES;
+		if (len < MG_WRITESET_HEADER_BYTES + trailer_bytes)
+			return MG_E_TRUNCATED;
+		p += len - trailer_bytes;
+		if (mg_load_u32(p + AT_MAGIC) != MG_WRITESET_MAGIC ||
+			mg_writeset_peek_database(p) != mg_writeset_peek_database(first))
+			return MG_E_FORMAT;
+	}
 
 	header->flags = mg_load_u16(p + AT_FLAGS);
 	header->total_len = mg_load_u32(p + AT_TOTAL_LEN) | (uint64_t) mg_load_u32(p + AT_TOTAL_LEN_HIGH) << 32;
@@ -232,13 +275,13 @@ open_header(const uint8_t *p, size_t len, mg_writeset_header *header)
 		return MG_E_TOO_BIG;
 	if (header->total_len > len)
 		return MG_E_TRUNCATED;
-	if (header->total_len < len || total_len(header) != len)
+	if (header->total_len < len || header->events_len > len || total_len(header) + trailer_bytes != len)
 		return MG_E_FORMAT;
 	if ((header->flags & ~MG_WS_FLAGS_ALL) != 0 ||
 		mg_load_u16(p + AT_VERSION) < version_for(header))
 		return MG_E_FORMAT;
 	if ((header->flags & MG_WS_RESERVE) != 0 &&
-		((header->flags & MG_WS_RELEASE) != 0 || header->n_events > 0))
+		((header->flags & MG_WS_RELEASE) != 0 || header->n_events > 0 || trailer_bytes > 0))
 		return MG_E_FORMAT;
 	return MG_OK;
 }
@@ -285,9 +328,11 @@ mg_writeset_open_begin(mg_writeset_opening *o, const void *bytes, size_t len, bo
 	if (status != MG_OK)
 		return status;
 	o->bytes = bytes;
-	o->ws.keys = o->bytes + MG_WRITESET_HEADER_BYTES;
-	o->ws.events = o->ws.keys + (size_t) o->ws.header.n_keys * 8;
-	MG_ASSERT(o->ws.events + o->ws.header.events_len == o->bytes + len);
+	o->ws.keys = o->ws.events = o->bytes + MG_WRITESET_HEADER_BYTES;
+	if (is_streamed(bytes))
+		o->ws.keys += o->ws.header.events_len;
+	else
+		o->ws.events += (size_t) o->ws.header.n_keys * 8;
 	o->stage = checked ? OPEN_KEYS : OPEN_CRC;
 	return MG_OK;
 }
@@ -325,6 +370,26 @@ open_keys(mg_writeset_opening *o, uint64_t *budget, mg_status *status)
 	return true;
 }
 
+/* Returns the size of the event at "p", or 0 if these bytes do not begin with a whole one. */
+static uint64_t
+event_bytes(const uint8_t *p, uint64_t len)
+{
+	if (len < MG_EVENT_HEADER_BYTES || p[0] == MG_EVENT_NONE || p[0] >= MG_EVENT_TYPE_COUNT ||
+		len - MG_EVENT_HEADER_BYTES < mg_load_u32(p + 1))
+		return 0;
+	return MG_EVENT_HEADER_BYTES + (uint64_t) mg_load_u32(p + 1);
+}
+
+bool
+mg_events_are_whole(const uint8_t *events, uint64_t len)
+{
+	uint64_t	at = 0;
+
+	for (uint64_t n; (n = event_bytes(events + at, len - at)) != 0;)
+		at += n;
+	return at == len;
+}
+
 /* n_events events of known types, and not a byte more. */
 static bool
 open_events(mg_writeset_opening *o, uint64_t *budget, mg_status *status)
@@ -336,15 +401,14 @@ open_events(mg_writeset_opening *o, uint64_t *budget, mg_status *status)
 	*budget -= min_size((size_t) (end - o->n) * EVENT_COST_BYTES, *budget);
 	for (; o->n < end; o->n++)
 	{
-		const uint8_t *p = o->ws.events + o->at;
+		uint64_t	n = event_bytes(o->ws.events + o->at, h->events_len - o->at);
 
-		if (h->events_len - o->at < MG_EVENT_HEADER_BYTES || p[0] == MG_EVENT_NONE || p[0] >= MG_EVENT_TYPE_COUNT ||
-			h->events_len - o->at - MG_EVENT_HEADER_BYTES < mg_load_u32(p + 1))
+		if (n == 0)
 		{
 			*status = MG_E_FORMAT;
 			return true;
 		}
-		o->at += MG_EVENT_HEADER_BYTES + mg_load_u32(p + 1);
+		o->at += n;
 	}
 	if (o->n < h->n_events)
 		return false;

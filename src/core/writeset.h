@@ -23,6 +23,17 @@
  *
  * The version is 4 with MG_WS_COMPRESSED, and else 3 with MG_WS_UPGRADED.  Otherwise it is 2 if
  * the database is not 0 or MG_WS_DATABASES is set, and else 1.
+ *
+ * A streamed writeset is sent while it grows, so its bytes are only appended (version 5):
+ *
+ *	 0 the leader: a header with the magic, the version, the flags MG_WS_STREAMED, the database,
+ *	   and a constant checksum; its other fields are 0
+ *	64 events, then keys
+ *	   the trailer: the real header with the checksum 0, then u32 crc32c of all bytes before
+ *	   except [12, 16)
+ *
+ * Bytes that end with their own crc32c have a constant crc32c.  The leader holds that constant, so
+ * the checksum of both layouts is verified in the same way.
  */
 #ifndef MG_CORE_WRITESET_H
 #define MG_CORE_WRITESET_H
@@ -32,6 +43,7 @@
 
 #define MG_WRITESET_MAGIC			0x5357474du		/* "MGWS" */
 #define MG_WRITESET_HEADER_BYTES	64
+#define MG_WRITESET_TRAILER_BYTES	(MG_WRITESET_HEADER_BYTES + 4)
 #define MG_EVENT_HEADER_BYTES		5
 
 /* Flags of a writeset. */
@@ -44,6 +56,7 @@
 #define MG_WS_UPGRADED	0x0040	/* may lack keys or table locks that release 1.6 relies on */
 #define MG_WS_COMPRESSED 0x0080	/* may have values in their compressed form */
 #define MG_WS_FLAGS_ALL	0x00ff
+#define MG_WS_STREAMED	0x0100	/* only in a leader, and alone; no opened header has it */
 
 /* These flags describe the encoding, and say nothing about what the writeset does. */
 #define MG_WS_FLAGS_OF_FORMAT	(MG_WS_UPGRADED | MG_WS_COMPRESSED)
@@ -131,6 +144,18 @@ extern uint32_t mg_writeset_peek_database(const uint8_t header[MG_WRITESET_HEADE
 extern uint32_t mg_writeset_crc_begin(mg_writeset_header *header);
 extern void mg_writeset_header_encode(const mg_writeset_header *header, uint32_t crc,
 									  uint8_t to[MG_WRITESET_HEADER_BYTES]);
+
+/*
+ * The same for a streamed writeset: crc = mg_writeset_leader_encode(database, to); crc =
+ * mg_crc32c(crc, events); crc = mg_crc32c(crc, keys); mg_writeset_trailer_encode(h, crc, to).
+ * The last call computes total_len.
+ */
+extern uint32_t mg_writeset_leader_encode(uint32_t database, uint8_t to[MG_WRITESET_HEADER_BYTES]);
+extern void mg_writeset_trailer_encode(mg_writeset_header *header, uint32_t crc,
+									   uint8_t to[MG_WRITESET_TRAILER_BYTES]);
+
+/* Do events of known types fill these bytes exactly?  They can then be walked without a header. */
+extern bool mg_events_are_whole(const uint8_t *events, uint64_t len);
 
 typedef struct mg_writeset
 {

@@ -377,7 +377,7 @@ mg_replica_step(mg_replica *r, const mg_input *in)
 	size_t		n = r->fx.n;
 	size_t		bytes = r->fx.bytes.len;
 
-	if (in->type == MG_IN_SUBMIT && in->offset == 0)
+	if (in->type == MG_IN_SUBMIT && (in->offset == 0 || in->up))
 		r->submitted_us = r->now_us;
 	if (r->journal != NULL && !mg_journal_input(r->journal, in))
 		journal_ends(r);

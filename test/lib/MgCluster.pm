@@ -549,6 +549,14 @@ sub begin_kill
 	};
 }
 
+# Servers that start from now on send a transaction in pieces of a few rows while it runs.
+# MGREPL_TEST_PIECE_BYTES=262144 gives such a test the default size.
+sub use_small_pieces
+{
+	$ENV{MGREPL_TEST_PIECE_BYTES} //= 200;
+	return;
+}
+
 sub provider_pid
 {
 	my ($self, $i) = @_;

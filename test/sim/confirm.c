@@ -13,6 +13,7 @@
  * - A conflict is not reported as a refusal.
  * - An acknowledged writeset is not set aside (apply.c), and a refused one is in no log (check.c).
  */
+#include "core/group/group.h"
 #include "sim/rules.h"
 
 #define FAULTY_OF		25		/* one in so many confirmed transactions */
@@ -161,7 +162,7 @@ trial_of_draft(world *w, const sim_host *origin, uint64_t draft)
 }
 
 static void
-on_draft(world *w, mg_reader body)
+on_draft(world *w, const sim_host *h, mg_reader body)
 {
 	uint64_t	draft = mg_read_u64(&body);
 	bool		is_trial = mg_read_u8(&body) > MG_ENTRY_FLAGS_ALL;
@@ -169,6 +170,15 @@ on_draft(world *w, mg_reader body)
 
 	if (is_trial && total > 0 && mg_read_size(&body) == 0)
 		w->trx[mg_load_u64(body.p + TRX_ID_AT)].trial.draft = draft;
+
+	/* A streamed writeset has its header at the end. */
+	for (uint32_t k = 0; h->node != NULL && k < h->node->n_uploads; k++)
+	{
+		const mg_upload *u = &h->node->uploads[k];
+
+		if (u->draft == draft && u->trial_ms != 0 && !u->is_open)
+			w->trx[h->clients[u->slot].trx].trial.draft = draft;
+	}
 }
 
 void
@@ -178,7 +188,7 @@ confirm_message(world *w, sim_host *h, uint32_t life, mg_msg_type type, mg_reade
 	uint8_t		reply;
 
 	if (to >= 0 && type == MG_MSG_DRAFT)
-		on_draft(w, body);
+		on_draft(w, h, body);
 	if (to < 0 || type != MG_MSG_DRAFT_ACK || confirm_percent(w) == 0)
 		return;
 	trial = trial_of_draft(w, &w->hosts[to], mg_read_u64(&body));

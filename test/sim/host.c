@@ -785,6 +785,7 @@ host_round(world *w, sim_host *h)
 				break;
 			case 1:
 				uploads_advance(w, h);
+				streams_advance(w, h);
 				drafts_advance(w, h);
 				if (h->role == MG_ROLE_DATA)
 					clients_act(w, h);

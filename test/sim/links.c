@@ -133,6 +133,7 @@ holds_data(const sim_frame *frame)
 	while (mg_msg_next(&r, &type, &body))
 		if (type == MG_MSG_PAYLOAD || type == MG_MSG_ORDER || type == MG_MSG_ENTRIES ||
 			type == MG_MSG_ENTRY_PART || type == MG_MSG_CHUNK || type == MG_MSG_DRAFT ||
+			type == MG_MSG_OPEN_DRAFT ||
 			type == MG_MSG_LOCKS || type == MG_MSG_RELAYED || type == MG_MSG_FORWARD)
 			return true;
 	return false;

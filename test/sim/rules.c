@@ -431,6 +431,7 @@ on_message(world *w, sim_host *h, const mg_frame_header *fh, mg_msg_type type, m
 		case MG_MSG_PAYLOAD:
 		case MG_MSG_CHUNK:
 		case MG_MSG_DRAFT:
+		case MG_MSG_OPEN_DRAFT:
 		case MG_MSG_NAMED:
 			if (mg_read_u64(body) >> LIFE_SHIFT != fh->life)
 				sim_fail(w, "%s sends a message of another life than its own", h->name);

@@ -66,6 +66,7 @@
 	X(clean_changes) X(silences_survived) \
 	X(apply_failures) X(outcomes) X(set_aside) X(differ) X(votes_awaited) X(witness_scenes) \
 	X(trials) X(trials_refused) X(trials_too_slow) X(trials_unanswered) X(trials_yielded) X(trials_lost) X(drafts_repeated) \
+	X(streams_continued) X(streams_voided) X(streams_applied) \
 	X(holds_released) X(holds_failed) X(holds_lapsed) X(doubts_ended) X(stood_after_change) \
 	X(log_pieces) X(bodies) X(read_pieces) X(upload_pieces) X(uploads_given_up) X(large) X(drafts) X(drafts_given_up) X(drafts_ahead) X(drafts_declined)
 
@@ -308,6 +309,16 @@ typedef enum crash_kind
 
 #define SIM_HELD_MAX	128
 
+#define STREAM_BYTES_MAX	8192
+
+/* The beginning of a slot's next writeset (commit/streams.c) */
+typedef struct sim_stream
+{
+	uint8_t		bytes[STREAM_BYTES_MAX];
+	uint32_t	len;			/* 0: there is none */
+	uint32_t	n_events;
+} sim_stream;
+
 typedef struct sim_host
 {
 	int			index;
@@ -349,6 +360,7 @@ typedef struct sim_host
 	mg_seqno	part_seqno;
 	struct sim_upload *uploads; /* writesets that are handed to the core in pieces */
 	uint32_t	n_uploads;
+	sim_stream	streams[CLIENTS_MAX];
 	struct sim_ahead
 	{
 		uint64_t	number;
@@ -358,6 +370,10 @@ typedef struct sim_host
 		uint32_t	got;
 		int64_t		at_us;		/* when it is applied ahead, 0: it is not whole yet */
 		bool		declined;	/* there was no room, or no disk */
+		bool		was_open;	/* it began to arrive before its submission */
+		uint8_t		first[MG_WRITESET_HEADER_BYTES];	/* its first bytes ... */
+		uint8_t		last[MG_WRITESET_TRAILER_BYTES];	/* ... and its last so far */
+		uint32_t	crc;		/* of the bytes so far */
 	}			ahead[SIM_HELD_MAX];	/* drafts of the others */
 	uint32_t	n_ahead;
 	uint32_t	n_cores;		/* made so far */
@@ -743,6 +759,10 @@ extern void host_flushed(world *w, sim_host *h, const sim_event *event);
 /* ---- upload.c ---- */
 extern void upload_writeset(world *w, sim_host *h, int slot, uint64_t trx, uint16_t flags, mg_seqno last_seen);
 extern void uploads_advance(world *w, sim_host *h);
+extern void streams_advance(world *w, sim_host *h);
+
+/* Rewrites an ordinary writeset as a streamed one that begins with the slot's stream.  Returns its length. */
+extern size_t streams_convert(sim_host *h, int slot, mg_writeset_header *header, uint8_t *bytes);
 extern void drafts_advance(world *w, sim_host *h);
 extern void draft_shown(world *w, sim_host *h, int slot);
 extern void draft_ahead(world *w, sim_host *h, const mg_effect *e, const uint8_t *bytes);

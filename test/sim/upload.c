@@ -61,18 +61,19 @@ feed_piece(world *w, sim_host *h, sim_upload *u)
 	in.len = n;
 	u->at += n;
 	w->sum.upload_pieces++;
+	u->in.up = false;			/* only the first piece continues an open draft */
 	host_feed(w, h, &in);
 	return u->at == u->in.len;
 }
 
-/* Hands a writeset to the core: small ones, and sometimes large ones, whole. */
+/* Hands a writeset to the core, which has it up to "at".  Small ones, and some large ones, go whole. */
 static void
-upload_submit(world *w, sim_host *h, const mg_input *in)
+upload_submit(world *w, sim_host *h, const mg_input *in, size_t at)
 {
-	sim_upload	u = {.in = *in};
+	sim_upload	u = {.in = *in,.at = at};
 	uint8_t    *copy;
 
-	if (in->slot < 0 || in->len <= 600 || percent(w, 20))
+	if (at == 0 && (in->slot < 0 || in->len <= 600 || percent(w, 20)))
 	{
 		host_feed(w, h, (mg_input *) (uintptr_t) in);
 		return;
@@ -81,8 +82,11 @@ upload_submit(world *w, sim_host *h, const mg_input *in)
 	memcpy(copy, in->bytes, in->len);
 	u.in.bytes = copy;
 	h->uploads = mg_realloc(h->uploads, (h->n_uploads + 1) * sizeof(sim_upload));
-	(void) feed_piece(w, h, &u);
-	h->uploads[h->n_uploads++] = u;
+	u.in.up = at > 0;
+	if (feed_piece(w, h, &u))
+		free(copy);
+	else
+		h->uploads[h->n_uploads++] = u;
 }
 
 static void
@@ -103,7 +107,9 @@ put_u64(uint8_t **p, uint64_t v)
 void
 upload_writeset(world *w, sim_host *h, int slot, uint64_t trx, uint16_t flags, mg_seqno last_seen)
 {
-	static uint8_t bytes[MG_WRITESET_HEADER_BYTES + KEYS_MAX * 8 + OPS_MAX * 32 + THIN_PADDING_MAX + 8];
+	static uint8_t bytes[MG_WRITESET_HEADER_BYTES + KEYS_MAX * 8 + OPS_MAX * 32 + THIN_PADDING_MAX + 8 +
+						 STREAM_BYTES_MAX + MG_WRITESET_TRAILER_BYTES];
+	size_t		streamed = 0;
 	uint8_t    *p = bytes + MG_WRITESET_HEADER_BYTES;
 	sim_trx    *t = &w->trx[trx];
 	mg_key		keys[KEYS_MAX];
@@ -177,12 +183,19 @@ upload_writeset(world *w, sim_host *h, int slot, uint64_t trx, uint16_t flags, m
 	in.last_seen = hd.last_seen;
 	in.bytes = bytes;
 	in.len = (size_t) (p - bytes);
+	if (slot >= 0 && hd.n_events > 0 && h->streams[slot].len > 0 && (in.flags & MG_ENTRY_UNLOCKED) == 0)
+	{
+		streamed = mg_node_open_bytes(h->node, slot);
+		in.len = streams_convert(h, slot, &hd, bytes);
+		in.seqno = in.seqno != 0 ? in.seqno : 1;
+		w->sum.streams_continued += streamed > 0;
+	}
 	if (slot >= 0)
 		t->state = TRX_SENT;
 	TRACE(w, h->index, "client %d: submits trx %llu%s%s%s last_seen %llu durability %d", slot, (unsigned long long) trx,
 		  (flags & MG_WS_RESERVE) != 0 ? " (reserve)" : "", (flags & MG_WS_RELEASE) != 0 ? " (release)" : "",
 		  (flags & MG_WS_STRICT) != 0 ? " (strict)" : "", (unsigned long long) hd.last_seen, t->flags);
-	upload_submit(w, h, &in);
+	upload_submit(w, h, &in, streamed);
 }
 
 void
@@ -245,6 +258,30 @@ draft_through(world *w, sim_host *h, const struct sim_ahead *a, mg_trial_vote vo
 	h->replica.again = true;
 }
 
+/* Notes the transaction of a draft as soon as its header has come, and verifies a whole draft. */
+static void
+take_bytes(world *w, sim_host *h, struct sim_ahead *a, const mg_effect *e, const uint8_t *bytes)
+{
+	size_t		n_last = e->len < sizeof(a->last) ? e->len : sizeof(a->last);
+	bool		is_whole = !e->is_open && e->offset + e->len == e->total;
+	uint64_t	trx;
+
+	for (size_t i = 0; i < e->len && a->got + i < sizeof(a->first); i++)
+		a->first[a->got + i] = bytes[i];
+	memmove(a->last, a->last + n_last, sizeof(a->last) - n_last);
+	memcpy(a->last + sizeof(a->last) - n_last, bytes + e->len - n_last, n_last);
+	a->crc = mg_writeset_crc_more(a->crc, a->got, bytes, e->len);
+	a->got += (uint32_t) e->len;
+	if (is_whole && !mg_writeset_crc_is(a->first, sizeof(a->first), a->crc))
+		sim_fail(w, "%s: a draft of member %u is not what its origin has sent", h->name, e->member);
+
+	/* The leader of a streamed writeset names no transaction, but its trailer does. */
+	trx = mg_load_u64(a->first + TRX_ID_AT);
+	if (trx == 0 && is_whole)
+		trx = mg_load_u64(a->last + TRX_ID_AT);
+	a->trx = w->trx[trx].trial.on ? trx : a->trx;
+}
+
 /* A piece of another member's draft, to be applied ahead.  Any of them may be one too many. */
 void
 draft_ahead(world *w, sim_host *h, const mg_effect *e, const uint8_t *bytes)
@@ -272,14 +309,14 @@ draft_ahead(world *w, sim_host *h, const mg_effect *e, const uint8_t *bytes)
 		sim_fail(w, "%s has %u drafts that have not ended", h->name, h->n_ahead);
 	if (e->offset == 0)
 		h->ahead[h->n_ahead++] = (struct sim_ahead) {.number = e->seqno,.member = e->member,.peer = e->peer,
-			.trx = w->trx[mg_load_u64(bytes + TRX_ID_AT)].trial.on ? mg_load_u64(bytes + TRX_ID_AT) : 0};
+			.was_open = e->is_open};
 	for (uint32_t i = 0; i < h->n_ahead; i++)
 		if (h->ahead[i].member == e->member && h->ahead[i].number == e->seqno)
 			a = &h->ahead[i];
 	if (a == NULL || e->offset != a->got)
 		sim_fail(w, "%s: a draft of member %u goes on at %llu, not at %u", h->name, e->member, (unsigned long long) e->offset,
 				 a != NULL ? a->got : 0);
-	a->got += (uint32_t) e->len;
+	take_bytes(w, h, a, e, bytes);
 	if (a->declined)
 		return;
 	if (mg_mix64(count ^ e->offset ^ (a->trx != 0 ? (uint64_t) h->index << 32 : 0)) % DECLINES_OF == 0)
@@ -288,8 +325,11 @@ draft_ahead(world *w, sim_host *h, const mg_effect *e, const uint8_t *bytes)
 		w->sum.drafts_declined++;
 		draft_through(w, h, a, MG_TRIAL_ABSTAIN);
 	}
-	else if (a->got == e->total)
+	else if (a->got == e->total && !e->is_open)
+	{
+		w->sum.streams_applied += a->was_open;
 		a->at_us = w->now + (a->trx != 0 ? spread(w, 1, 200 * MS) : between(w, 0, 200 * MS));
+	}
 }
 
 void

@@ -15,6 +15,9 @@ extern bool mg_lane_is_short(int lane);
 /* Gives free lanes to the drafts that wait.  The draft numbers in a lane always increase. */
 extern void mg_lanes_assign(mg_node *node);
 
+/* Returns a free lane for an open draft, or -1 if this node cannot send one now. */
+extern int	mg_lane_for_open(const mg_node *node);
+
 /* Is a draft without a trial sent to this peer? */
 extern bool mg_draft_concerns(const mg_node *node, const mg_peer *p);
 

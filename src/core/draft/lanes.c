@@ -105,11 +105,14 @@ next_for_lane(const mg_node *node, int lane)
 	return next;
 }
 
-void
-mg_lanes_assign(mg_node *node)
+/* Returns a bit for each lane that carries a draft. */
+static uint32_t
+used_lanes(const mg_node *node)
 {
 	uint32_t	used = 0;
 
+	for (uint32_t k = 0; k < node->n_open_drafts; k++)
+		used |= UINT32_C(1) << node->open_drafts[k].lane;
 	for (uint32_t k = 0; k < node->n_uploads; k++)
 	{
 		int			lane = node->uploads[k].lane;
@@ -119,6 +122,29 @@ mg_lanes_assign(mg_node *node)
 		MG_ASSERT((used >> lane & 1) == 0);
 		used |= UINT32_C(1) << lane;
 	}
+	return used;
+}
+
+/*
+ * An open draft can come to need a trial, which excludes lane 0 and so the relays.  Without them it
+ * would cross to another segment once for each member there.
+ */
+int
+mg_lane_for_open(const mg_node *node)
+{
+	uint32_t	used = used_lanes(node);
+
+	for (int lane = MG_LANES - 1; lane > SHORT_LANES && !has_other_segment(node); lane--)
+		if ((used >> lane & 1) == 0)
+			return lane;
+	return -1;
+}
+
+void
+mg_lanes_assign(mg_node *node)
+{
+	uint32_t	used = used_lanes(node);
+
 	for (int lane = 0; lane < MG_LANES; lane++)
 	{
 		mg_upload  *u = (used >> lane & 1) == 0 ? next_for_lane(node, lane) : NULL;

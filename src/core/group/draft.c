@@ -18,6 +18,8 @@
  *						still waits: now it becomes the origin's next message
  *	 NAMED				which one that is: who has the draft has the message
  *
+ * A draft can begin while its transaction still runs; see core/draft/open.h.
+ *
  * Outside a trial, a draft decides nothing.  Who does not have it, has lost it, or has not applied
  * it ahead, gets the message and applies it as any other.
  *
@@ -32,6 +34,7 @@
  * what it has to commit for that may wait for just these locks.  Its draft goes at once.
  */
 #include "core/draft/draft.h"
+#include "core/draft/open.h"
 #include "core/group/group.h"
 
 #include <stdio.h>
@@ -194,12 +197,16 @@ mg_show_drafts(mg_node *node)
 	for (int i = 0; i < node->n_peers; i++)
 		if (node->peers[i].lanes != 0)
 			watch_shown(node, i);
+	for (uint32_t k = 0; k < node->n_open_drafts; k++)
+		mg_open_draft_show(node, &node->open_drafts[k]);
 	if (node->n_uploads == 0)
 		return;
 	for (uint32_t k = node->n_uploads; k-- > 0;)
 	{
 		mg_body_grow(node, &node->uploads[k].a);
-		if (node->uploads[k].draft != 0)
+		if (node->uploads[k].is_open)
+			mg_open_draft_show(node, &node->uploads[k]);
+		else if (node->uploads[k].draft != 0)
 			(void) look_at_own(node, &node->uploads[k]);
 	}
 	mg_lanes_assign(node);
@@ -207,8 +214,8 @@ mg_show_drafts(mg_node *node)
 	{
 		mg_upload  *u = &node->uploads[k];
 
-		if (u->draft == 0 || !(u->trial_ms != 0 ? show_trial(node, u) : show_plain(node, u)) || u->asked ||
-			!mg_body_is_settled(node, u->a.bytes))
+		if (u->draft == 0 || u->is_open || !(u->trial_ms != 0 ? show_trial(node, u) : show_plain(node, u)) ||
+			u->asked || !mg_body_is_settled(node, u->a.bytes))
 			continue;
 		u->asked = true;
 		mg_fx_add(node, MG_FX_SHOWN)->slot = u->slot;
@@ -216,12 +223,12 @@ mg_show_drafts(mg_node *node)
 }
 
 static mg_upload *
-upload_of_draft(const mg_node *node, uint64_t draft)
+upload_of_draft(mg_node *node, uint64_t draft)
 {
 	for (uint32_t k = 0; k < node->n_uploads; k++)
 		if (node->uploads[k].draft == draft && node->uploads[k].lane >= 0)
 			return &node->uploads[k];
-	return NULL;
+	return mg_open_draft_by_number(node, draft);
 }
 
 /*
@@ -242,7 +249,7 @@ mg_on_draft_ack(mg_node *node, int i, mg_reader *r)
 	static const uint8_t votes[] = {
 		[MG_DRAFT_PENDING] = MG_TRIAL_BUSY,[MG_DRAFT_GAP] = MG_TRIAL_BUSY,[MG_DRAFT_SEEN] = MG_TRIAL_YES,
 		[MG_DRAFT_RUNNING] = MG_TRIAL_RUNNING,[MG_DRAFT_NO] = MG_TRIAL_NO,[MG_DRAFT_ABSTAIN] = MG_TRIAL_ABSTAIN,
-		[MG_DRAFT_STALLED] = MG_TRIAL_STALLED
+		[MG_DRAFT_STALLED] = MG_TRIAL_STALLED,[MG_DRAFT_LATER] = MG_TRIAL_ABSTAIN
 	};
 	mg_peer    *p = &node->peers[i];
 	uint64_t	draft = mg_read_u64(r);
@@ -266,6 +273,8 @@ mg_on_draft_ack(mg_node *node, int i, mg_reader *r)
 			mg_put_void(node, i, draft);
 		return;
 	}
+	if (how == MG_DRAFT_LATER && !u->is_open)
+		return;					/* it is outdated, and the member has been asked again */
 	s = &p->showing[u->lane];
 	if (s->done == draft && mg_draft_is_long(node, u) && withdraws_answer(s, upto, how))
 	{
@@ -277,7 +286,7 @@ mg_on_draft_ack(mg_node *node, int i, mg_reader *r)
 		return;
 	if (upto > s->acked && mg_is_large(node, s->len))
 		u->moved_us = node->now_us; /* the time limit does not include the transfer */
-	s->vote = how <= MG_DRAFT_STALLED ? votes[how] : MG_TRIAL_BUSY;
+	s->vote = how <= MG_DRAFT_LATER ? votes[how] : MG_TRIAL_BUSY;
 	if (how == MG_DRAFT_NO && voted_at == 0)
 		s->vote = MG_TRIAL_UNABLE;
 	if (s->vote < MG_TRIAL_YES)
@@ -307,6 +316,8 @@ mg_on_draft_ack(mg_node *node, int i, mg_reader *r)
 static mg_draft_reply
 reply_to(mg_node *node, const mg_shown *s, bool may_be_trial)
 {
+	if (s->is_open && s->vote >= MG_TRIAL_YES)
+		return MG_DRAFT_LATER;
 	if (s->vote == MG_TRIAL_NO || s->vote == MG_TRIAL_UNABLE)
 		return MG_DRAFT_NO;
 
@@ -353,7 +364,7 @@ decline(mg_shown *s)
 static void
 look_at_shown(mg_node *node, int i, mg_shown *s)
 {
-	if (s->a.got < s->a.len || s->looking.done)
+	if (s->is_open || s->a.got < s->a.len || s->looking.done)
 		return;
 	(void) look_on(node, &s->looking, &s->a, node->peers[i].member);	/* what is no writeset fails when it is ordered */
 	if (s->looking.done && s->seen && mg_active(node))
@@ -393,7 +404,7 @@ watch_shown(mg_node *node, int i)
 }
 
 static void
-begin_shown(mg_node *node, int i, int lane, uint64_t number, uint64_t total)
+begin_shown(mg_node *node, int i, int lane, uint64_t number, uint64_t total, bool is_open)
 {
 	mg_shown   *s = &node->peers[i].shown[lane];
 
@@ -401,17 +412,40 @@ begin_shown(mg_node *node, int i, int lane, uint64_t number, uint64_t total)
 		mg_shown_drop_lane(node, i, lane);
 	memset(s, 0, sizeof(*s));	/* the one before has its name */
 	s->number = number;
+	s->is_open = is_open;
 	node->peers[i].lanes |= UINT32_C(1) << lane;
 	s->postponed = !mg_state_is_synced(node->state);
 	if (s->postponed || node->payload_bytes + mg_in_memory(node, total) > MG_PAYLOAD_BYTES_MAX ||
 		!mg_assembly_begin(node, &s->a, total))
 		decline(s);		/* there is no room for it, or other things come first */
-	else
+	else if (!is_open)
+		mg_body_begin(node, &s->a);
+}
+
+/*
+ * An open draft has become longer, or has got its final length.  A member that had no room for it,
+ * or was not synced, decides again at the end.
+ */
+static void
+extend_shown(mg_node *node, int i, int lane, uint64_t total, bool is_open)
+{
+	mg_shown   *s = &node->peers[i].shown[lane];
+
+	MG_ASSERT(s->is_open && total > s->a.len);
+	if (s->a.bytes == NULL && is_open)
+		return;
+	if (s->a.bytes == NULL || !mg_assembly_grow(node, &s->a, total))
+	{
+		begin_shown(node, i, lane, s->number, total, is_open);
+		return;
+	}
+	s->is_open = is_open;
+	if (!is_open)
 		mg_body_begin(node, &s->a);
 }
 
 void
-mg_on_draft(mg_node *node, int i, mg_reader *r)
+mg_on_draft(mg_node *node, int i, mg_reader *r, bool is_open)
 {
 	const mg_peer *from = &node->peers[i];
 	uint64_t	number = mg_read_u64(r);
@@ -448,7 +482,9 @@ mg_on_draft(mg_node *node, int i, mg_reader *r)
 	if (number < s->number)
 		return;
 	if (number > s->number)
-		begin_shown(node, i, lane, number, total);
+		begin_shown(node, i, lane, number, total, is_open);
+	else if (s->is_open && total > s->a.len)
+		extend_shown(node, i, lane, total, is_open);
 	s->heard_us = node->now_us;
 	if (s->a.bytes == NULL)
 	{
@@ -456,17 +492,19 @@ mg_on_draft(mg_node *node, int i, mg_reader *r)
 		put_seen(node, i, s);
 		return;
 	}
-	if (s->a.len != total)
+
+	/* An OPEN_DRAFT that was delayed names an earlier length. */
+	if (is_open ? total > s->a.len : s->is_open || total != s->a.len)
 	{
 		node->frames_damaged++;
 		return;
 	}
 	before = s->a.got;
 	gap = !mg_assembly_take(&s->a, offset, bytes, n);
-	if (before < s->a.len && mg_assembly_is_done(node, &s->a, from->member) && !node->config.ahead)
+	if (!s->is_open && before < s->a.len && mg_assembly_is_done(node, &s->a, from->member) && !node->config.ahead)
 		decline(s);
 	if (s->a.got > before)
-		mg_shown_tell(node, i, lane, s->a.bytes + before, before, s->a.got - before, total);
+		mg_shown_tell(node, i, lane, s->a.bytes + before, before, s->a.got - before, s->a.len);
 	if (gap)
 		mg_put_pieces_ack(node, i, MG_MSG_DRAFT_ACK, number, s->a.got, MG_DRAFT_GAP);
 	else
@@ -586,7 +624,7 @@ mg_on_named(mg_node *node, int i, mg_reader *r)
 	}
 	if (s == NULL || s->a.bytes == NULL)
 		return;
-	if (node->entries == NULL || (o = mg_origin_get(node, from->member)) == NULL)
+	if (s->is_open || node->entries == NULL || (o = mg_origin_get(node, from->member)) == NULL)
 	{
 		mg_shown_drop_lane(node, i, lane);
 		return;

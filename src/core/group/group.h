@@ -179,6 +179,9 @@ typedef struct mg_looking
 	mg_cert_run *run;			/* its keys, once it is opened */
 } mg_looking;
 
+/* So many open drafts of one node can hold a lane. */
+#define MG_OPEN_DRAFTS_MAX	4
+
 /* A writeset that the owner hands over in pieces; a very large one is a draft when it is whole. */
 typedef struct mg_upload
 {
@@ -187,6 +190,7 @@ typedef struct mg_upload
 	mg_seqno	last_seen;		/* holds the floor; a renewal raises it above the writeset's */
 	mg_assembly a;
 	uint64_t	draft;			/* its number, 0: it is none */
+	bool		is_open;		/* more bytes will follow than a.len (core/draft/open.h) */
 	bool		asked;			/* SHOWN was said */
 	bool		is_urgent;		/* another writeset waits for its locks */
 	int64_t		shown_us;		/* since when it is shown ... */
@@ -211,7 +215,8 @@ typedef enum mg_draft_reply
 	MG_DRAFT_RUNNING,
 	MG_DRAFT_NO,
 	MG_DRAFT_ABSTAIN,
-	MG_DRAFT_STALLED
+	MG_DRAFT_STALLED,
+	MG_DRAFT_LATER				/* it takes no more of an open draft; that is no vote */
 } mg_draft_reply;
 
 /* A draft of another member, as it comes. */
@@ -220,6 +225,7 @@ typedef struct mg_shown
 	uint64_t	number;			/* 0: none */
 	mg_assembly a;				/* no bytes: it has become a message, or is not wanted */
 	bool		seen;			/* the owner has applied it, or will not */
+	bool		is_open;		/* only OPEN_DRAFT has come, so a.len is not final */
 	bool		postponed;		/* it is requested again when this node has caught up */
 	int64_t		heard_us;
 	mg_looking	looking;
@@ -627,6 +633,8 @@ struct mg_node
 	mg_upload  *uploads;		/* own submissions that are not whole yet */
 	uint32_t	n_uploads;
 	uint32_t	cap_uploads;
+	mg_upload	open_drafts[MG_OPEN_DRAFTS_MAX];	/* those that are not submitted yet */
+	uint32_t	n_open_drafts;
 	uint64_t	n_drafts;		/* of this life */
 	mg_reservation reservations[MG_RESERVATIONS_MAX];
 	uint32_t	n_reservations;
@@ -850,6 +858,7 @@ extern void mg_payload_free(mg_node *node, uint8_t *bytes, uint64_t len);
 extern void mg_payloads_tidy(mg_node *node, bool all);
 extern uint8_t *mg_payload_copy(mg_node *node, const void *bytes, size_t len, bool must);
 extern bool mg_assembly_begin(mg_node *node, mg_assembly *a, uint64_t len) MG_MUST_USE;
+extern bool mg_assembly_grow(mg_node *node, mg_assembly *a, uint64_t len);
 extern void mg_assembly_free(mg_node *node, mg_assembly *a);
 extern bool mg_assembly_take(mg_assembly *a, uint64_t offset, const uint8_t *bytes, uint32_t n);
 extern bool mg_assembly_is_done(mg_node *node, mg_assembly *a, mg_member_id from);
@@ -931,6 +940,7 @@ extern mg_seqno mg_min_seen(mg_node *node);
 extern void mg_put_void(mg_node *node, int i, uint64_t draft);
 extern void mg_draft_end(mg_node *node, const mg_upload *u);
 extern mg_upload *mg_upload_find(mg_node *node, int32_t slot);
+extern mg_upload *mg_upload_add(mg_node *node, const mg_input *in);
 extern mg_upload *mg_upload_begin(mg_node *node, const mg_input *in);
 extern void mg_upload_refuse(mg_node *node, mg_upload *u, mg_unsent kind, mg_member_id by, const char *why);
 extern void mg_upload_end(mg_node *node, mg_upload *u);
@@ -981,7 +991,7 @@ extern void mg_draft_begin(mg_node *node, mg_upload *u);
 extern void mg_put_named(mg_node *node, uint64_t msgno, const mg_upload *u);
 extern uint32_t mg_draft_holders(const mg_node *node, const mg_upload *u);
 extern void mg_show_drafts(mg_node *node);
-extern void mg_on_draft(mg_node *node, int i, mg_reader *r);
+extern void mg_on_draft(mg_node *node, int i, mg_reader *r, bool is_open);
 extern void mg_on_draft_ack(mg_node *node, int i, mg_reader *r);
 extern void mg_on_named(mg_node *node, int i, mg_reader *r);
 extern void mg_on_ahead(mg_node *node, const mg_input *in);

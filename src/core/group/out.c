@@ -5,6 +5,7 @@
  * Each client that still waits gets an answer: refused if its transaction has not left
  * the node, unknown otherwise.
  */
+#include "core/draft/open.h"
 #include "core/group/group.h"
 
 void
@@ -23,6 +24,7 @@ mg_own_submissions_unknown(mg_node *node)
 				p->slot = -1;
 			}
 		}
+	mg_open_drafts_end(node);
 	while (node->n_uploads > 0)
 		mg_upload_refuse(node, &node->uploads[0], MG_UNSENT_NOT_READY, 0,
 						 "this node left the primary component before the transaction was sent");

@@ -86,6 +86,30 @@ mg_assembly_begin(mg_node *node, mg_assembly *a, uint64_t len)
 	return a->bytes != NULL;
 }
 
+/* Lengthens an assembly, which can move.  Returns false, and changes nothing, if there is no room. */
+bool
+mg_assembly_grow(mg_node *node, mg_assembly *a, uint64_t len)
+{
+	uint8_t    *bytes;
+
+	MG_ASSERT(a->bytes != NULL && len > a->len && len <= MG_ENTRY_BYTES_MAX);
+	if (len <= node->config.long_bytes)
+		bytes = mg_realloc(a->bytes, len);
+	else if (a->len > node->config.long_bytes)
+		bytes = mg_long.grow(a->bytes, a->len, len);
+	else if ((bytes = mg_long.alloc(len, false)) != NULL)
+	{
+		memcpy(bytes, a->bytes, a->got);
+		mg_free(a->bytes);
+	}
+	if (bytes == NULL)
+		return false;
+	node->payload_bytes = node->payload_bytes - mg_in_memory(node, a->len) + mg_in_memory(node, len);
+	a->bytes = bytes;
+	a->len = len;
+	return true;
+}
+
 void
 mg_assembly_free(mg_node *node, mg_assembly *a)
 {

@@ -670,7 +670,8 @@ on_message(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg
 
 	/* An evicted member goes on sending writesets until it learns of the eviction. */
 	if ((node->peers[i].kind != MG_PEER_MEMBER || mg_is_absent(node, node->peers[i].member)) &&
-		(type == MG_MSG_PAYLOAD || type == MG_MSG_CHUNK || type == MG_MSG_DRAFT || type == MG_MSG_NAMED))
+		(type == MG_MSG_PAYLOAD || type == MG_MSG_CHUNK || type == MG_MSG_DRAFT || type == MG_MSG_NAMED ||
+		 type == MG_MSG_OPEN_DRAFT))
 		return;
 	switch (type)
 	{
@@ -708,7 +709,8 @@ on_message(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg
 			mg_on_chunk_ack(node, i, body);
 			break;
 		case MG_MSG_DRAFT:
-			mg_on_draft(node, i, body);
+		case MG_MSG_OPEN_DRAFT:
+			mg_on_draft(node, i, body, type == MG_MSG_OPEN_DRAFT);
 			break;
 		case MG_MSG_DRAFT_ACK:
 			mg_on_draft_ack(node, i, body);

@@ -53,6 +53,7 @@ mg_shown_tell(mg_node *node, int i, int lane, const void *bytes, uint64_t offset
 	fx->member = node->peers[i].member;
 	fx->seqno = node->peers[i].shown[lane].number;
 	fx->ok = mg_lane_is_short(lane);
+	fx->is_open = node->peers[i].shown[lane].is_open;
 	fx->offset = offset;
 	fx->total = total;
 	fx->at = at;

@@ -39,9 +39,9 @@ mg_upload_find(mg_node *node, int32_t slot)
 	return NULL;
 }
 
-/* NULL: there is no room for it. */
+/* Adds a submission that has no bytes yet. */
 mg_upload *
-mg_upload_begin(mg_node *node, const mg_input *in)
+mg_upload_add(mg_node *node, const mg_input *in)
 {
 	mg_upload  *u;
 
@@ -59,6 +59,15 @@ mg_upload_begin(mg_node *node, const mg_input *in)
 	u->trial_ms = in->trial_ms;
 	u->cost_ms = (uint32_t) in->seqno;
 	u->lane = -1;
+	return u;
+}
+
+/* NULL: there is no room for it. */
+mg_upload *
+mg_upload_begin(mg_node *node, const mg_input *in)
+{
+	mg_upload  *u = mg_upload_add(node, in);
+
 	if (!mg_assembly_begin(node, &u->a, in->total))
 	{
 		node->n_uploads--;
@@ -98,8 +107,8 @@ mg_upload_refuse(mg_node *node, mg_upload *u, mg_unsent kind, mg_member_id by, c
 bool
 mg_upload_take(mg_upload *u, const mg_input *in)
 {
-	return in->total == u->a.len && in->offset == u->a.got && in->len <= u->a.len - u->a.got &&
-		mg_assembly_take(&u->a, in->offset, in->bytes, (uint32_t) in->len);
+	return (u->is_open ? in->total > u->a.len : in->total == u->a.len) && in->offset == u->a.got &&
+		in->len <= u->a.len - u->a.got && mg_assembly_take(&u->a, in->offset, in->bytes, (uint32_t) in->len);
 }
 
 bool

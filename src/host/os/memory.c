@@ -87,19 +87,25 @@ is_room_for_both(int fd, uint64_t bytes)
 	return false;
 }
 
+static bool
+reserve(int fd, uint64_t from, uint64_t to)
+{
+	int			rc;
+
+	do
+		rc = fallocate(fd, 0, (off_t) from, (off_t) (to - from));
+	while (rc != 0 && errno == EINTR);
+	return rc == 0;
+}
+
 static void *
 file_alloc(uint64_t bytes, bool must)
 {
 	uint64_t	all = head_bytes() + bytes;
 	int			fd = open_nameless();
-	int			rc = -1;
 	uint8_t    *head = MAP_FAILED;
 
-	if (fd >= 0 && (must || is_room_for_both(fd, all)))
-		do
-			rc = fallocate(fd, 0, 0, (off_t) all);
-		while (rc != 0 && errno == EINTR);
-	if (rc == 0)
+	if (fd >= 0 && (must || is_room_for_both(fd, all)) && reserve(fd, 0, all))
 		head = mmap(NULL, all, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	else
 	{
@@ -144,12 +150,29 @@ file_cut(void *block, uint64_t bytes, uint64_t to)
 	return NULL;
 }
 
+/* The log has nothing of a growing block yet, so the disk must keep room for all of it. */
+static void *
+file_grow(void *block, uint64_t bytes, uint64_t to)
+{
+	uint64_t	page = head_bytes();
+	uint8_t    *head = (uint8_t *) block - page;
+	int			fd;
+
+	MG_ASSERT(to > bytes);
+	memcpy(&fd, head, sizeof(fd));
+	if (fd < 0 ? to > SPARE_BYTES :
+		!is_room_for_both(fd, to - bytes / 2) || !reserve(fd, page + bytes, page + to))
+		return NULL;
+	head = mremap(head, page + bytes, page + to, MREMAP_MAYMOVE);
+	return head == MAP_FAILED ? NULL : head + page;
+}
+
 void
 mg_memory_in_files(const char *dir)
 {
 	MG_ASSERT(strlen(dir) < sizeof(long_dir));
 	memcpy(long_dir, dir, strlen(dir) + 1);
-	mg_long = (mg_long_memory) {file_alloc, file_cut};
+	mg_long = (mg_long_memory) {file_alloc, file_cut, file_grow};
 }
 
 void *

@@ -249,14 +249,6 @@ decode_listed(MgTableRef *ref, MgOpenTable *t, mg_reader *reader)
 	}
 }
 
-/* A statement in between has closed all tables, or the want of locks has. */
-static MgOpenTable *
-open_ref(const MgTableRef *ref)
-{
-	return mgrepl_table_is_open(ref->table) ? ref->table->open :
-		mgrepl_table_use(ref->table, ref->fingerprint, &ref->identity, ref->only_locks);
-}
-
 /* Fills old_row and new_row as far as the event has them; *key is the one that finds the row. */
 static MgOpenTable *
 decode_row_event(const mg_event *event, MgApplyPoint *at, const MgRow **key)
@@ -279,7 +271,7 @@ decode_row_event(const mg_event *event, MgApplyPoint *at, const MgRow **key)
 
 	at->name = &ref->table->name;
 	at->ref = ref;
-	t = open_ref(ref);
+	t = mgrepl_open_ref(ref);
 	take_search_path(t, ref->search_path);
 	mgrepl_ddl_renew_range_calls();
 	if (t->table->search_path != NULL)
@@ -512,12 +504,37 @@ compare_keys(MgOpenTable *t, const MgApplyPoint *at)
 	if (at->ref->keys_compared || (at->ws->header.flags & MG_WS_STATEMENT) != 0)
 		return;
 	at->ref->keys_compared = true;
-	if (!mgrepl_keys_meet(mgrepl_relation_get(t->rel)->keys, t->local_slot, at->ws))
+	if (at->is_piece)
+		at->ref->first_row = t->local_slot->tts_tid;
+	else if (!mgrepl_keys_meet(mgrepl_relation_get(t->rel)->keys, t->local_slot, at->ws))
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("the key of table \"%s.%s\" differs from the origin's", at->name->schema, at->name->table),
 				 errdetail("The table's unique indexes, their names or its partitioned table differ, so conflicting changes to a row would not be detected."),
 				 errhint("This node's schema differs from the cluster's. The node needs a state transfer.")));
+}
+
+/* Makes up for the comparisons that were due in pieces.  This transaction keeps the old rows alive. */
+static void
+compare_keys_of_pieces(MgApplyPoint *at)
+{
+	for (at->ref = mgrepl_trx.refs; at->ref < mgrepl_trx.refs + mgrepl_trx.n_refs; at->ref++)
+	{
+		MgOpenTable *t;
+
+		if (!ItemPointerIsValid(&at->ref->first_row))
+			continue;
+		at->name = &at->ref->table->name;
+		at->ref->keys_compared = false;
+		t = mgrepl_open_ref(at->ref);
+		mgrepl_table_enter(t);
+		if (table_tuple_fetch_row_version(t->rel, &at->ref->first_row, SnapshotAny, t->local_slot))
+			compare_keys(t, at);
+		ExecClearTuple(t->local_slot);
+	}
+	at->ref = NULL;
+	at->name = NULL;
+	mgrepl_table_leave();
 }
 
 /* Fetches the row that the event at hand changes into local_slot. */
@@ -572,7 +589,7 @@ apply_update(MgOpenTable *t, const MgRow *key, LockTupleMode held, MgApplyPoint 
 		mgrepl_chain_remember(&at->chains, t);
 	mgrepl_index_row(t, t->new_slot, changed, &which, at);
 	if (changed != NULL)
-		mgrepl_lock_referenced(t, t->new_slot, changed, at->seqno);
+		mgrepl_lock_referenced_when_due(t, t->new_slot, changed, at);
 	ExecClearTuple(t->new_slot);
 	ExecClearTuple(t->local_slot);
 }
@@ -826,7 +843,7 @@ apply_truncate_event(const mg_event *event, MgApplyPoint *at)
 	if (!mg_reader_done(&reader))
 		mgrepl_value_damaged("a table to truncate");
 	at->name = &ref->table->name;
-	relid = RelationGetRelid(open_ref(ref)->rel);
+	relid = RelationGetRelid(mgrepl_open_ref(ref)->rel);
 	mgrepl_table_close(ref->table->open);
 	LockRelationOid(relid, AccessExclusiveLock);
 	mgrepl_ddl_empty_files(relid);
@@ -852,7 +869,7 @@ apply_lock_table_event(const mg_event *event, MgApplyPoint *at)
 	if (!mg_reader_done(&reader) || mode < ShareUpdateExclusiveLock || mode > AccessExclusiveLock)
 		mgrepl_value_damaged("a table's lock mode");
 	at->name = &ref->table->name;
-	mgrepl_lock_table(RelationGetRelid(open_ref(ref)->rel), Min(mode, ExclusiveLock), at->seqno);
+	mgrepl_lock_table(RelationGetRelid(mgrepl_open_ref(ref)->rel), Min(mode, ExclusiveLock), at->seqno);
 }
 
 /* The same for a partitioned table, which is known by its name alone.  False: the message is another one. */
@@ -1065,15 +1082,14 @@ apply_segment(uint64 start, MgApplyPoint *at)
 }
 
 static void
-apply_events(MgApplyPoint *at)
+apply_events(MgApplyPoint *at, uint64 offset)
 {
 	mg_event	event;
-	uint64		offset = 0;
 	uint64		next;
 	mg_reader	regions;
 
 	/* Skip the footprint, because a message would cost an empty segment. */
-	if (mgrepl_footprint_find(at->ws, &regions))
+	if (offset == 0 && mgrepl_footprint_find(at->ws, &regions))
 		(void) mg_writeset_next_event(at->ws, &offset, &event);
 	for (;;)
 	{
@@ -1096,6 +1112,14 @@ apply_events(MgApplyPoint *at)
 
 /* ---- transactions and writesets ---- */
 
+/* What this transaction has applied of a writeset that was not complete yet */
+static struct
+{
+	uint64		end;			/* the offset of the next event; 0: nothing */
+	MgChains	chains;
+	MgPostponed postponed;
+}			pieces;
+
 /*
  * A transaction that ended without mgrepl_apply_transaction_end is noticed by
  * its number: nothing that it left behind is touched.
@@ -1108,6 +1132,7 @@ begin_transaction(void)
 	if (pg_get_client_encoding() != GetDatabaseEncoding())
 		(void) SetClientEncoding(GetDatabaseEncoding());
 
+	memset(&pieces, 0, sizeof(pieces));
 	mgrepl_trx.serial++;
 	mgrepl_trx.lxid = MgProcLxid(MyProc);
 	mgrepl_trx.context = AllocSetContextCreate(TopTransactionContext, "mgrepl apply",
@@ -1132,39 +1157,66 @@ mgrepl_apply_init(void)
 	mgrepl_tables_init();
 }
 
-void
-mgrepl_apply_writeset(const mg_writeset *ws, mg_seqno seqno)
+/* Applies the events that follow the pieces so far, if there are any. */
+static void
+apply_new_events(MgApplyPoint *at)
 {
-	MgApplyPoint at = {.seqno = seqno,.ws = ws};
-	ErrorContextCallback callback;
+	ErrorContextCallback callback = {error_context_stack, add_error_context, at};
 	MemoryContext old;
 
 	if (mgrepl_trx.lxid != MgProcLxid(MyProc))
 		begin_transaction();
-	at.in_turn = mgrepl_order_committed() + 1 == seqno;
-	mgrepl_trx.n_refs = 0;
-	mgrepl_value_forget_named();
-	if (seqno != MG_AHEAD_SEQNO)
-		mgrepl_names_change_by(seqno, ws);	/* else when its place is known */
-	if ((ws->header.flags & MG_WS_STATEMENT) != 0)
+	at->in_turn = mgrepl_order_committed() + 1 == at->seqno;
+	at->chains = pieces.chains;
+	at->postponed = &pieces.postponed;
+	if (pieces.end == 0)
+	{
+		mgrepl_trx.n_refs = 0;
+		mgrepl_value_forget_named();
+	}
+	if (at->seqno != MG_AHEAD_SEQNO)
+		mgrepl_names_change_by(at->seqno, at->ws);	/* else when its place is known */
+	if ((at->ws->header.flags & MG_WS_STATEMENT) != 0)
 		mgrepl_handover_wait_for_rollbacks();
 
-	callback.callback = add_error_context;
-	callback.arg = &at;
-	callback.previous = error_context_stack;
 	error_context_stack = &callback;
 	old = MemoryContextSwitchTo(mgrepl_trx.row_context);
 
-	if (mg_writeset_event_format(ws) == MG_EVENT_FORMAT_1_0)
-		mgrepl_apply_legacy(&at);
+	if (pieces.end != 0 && !at->is_piece)
+	{
+		compare_keys_of_pieces(at);
+		mgrepl_lock_postponed(at);
+	}
+	if (mg_writeset_event_format(at->ws) == MG_EVENT_FORMAT_1_0)
+		mgrepl_apply_legacy(at);
 	else
-		apply_events(&at);
-	mgrepl_index_recheck(&at);
+		apply_events(at, pieces.end);
+	if (!at->is_piece)
+		mgrepl_index_recheck(at);
 	mgrepl_table_leave();
 
 	MemoryContextSwitchTo(old);
-	MemoryContextReset(mgrepl_trx.writeset_context);
 	error_context_stack = callback.previous;
+}
+
+void
+mgrepl_apply_piece(const mg_writeset *so_far)
+{
+	MgApplyPoint at = {.seqno = MG_AHEAD_SEQNO,.ws = so_far,.is_piece = true};
+
+	apply_new_events(&at);
+	pieces.end = so_far->header.events_len;
+	pieces.chains = at.chains;
+}
+
+void
+mgrepl_apply_writeset(const mg_writeset *ws, mg_seqno seqno)
+{
+	MgApplyPoint at = {.seqno = seqno,.ws = ws};
+
+	apply_new_events(&at);
+	memset(&pieces, 0, sizeof(pieces));
+	MemoryContextReset(mgrepl_trx.writeset_context);
 }
 
 /* After an abort everything is gone already: relations and scans with the resource owner. */

@@ -33,6 +33,13 @@ extern void mgrepl_apply_init(void);
 extern void mgrepl_apply_writeset(const mg_writeset *ws, mg_seqno seqno);
 
 /*
+ * Applies the next piece of a streamed writeset that has no seqno yet.  "so_far" has only its events
+ * up to the end of that piece.  In the same transaction, mgrepl_apply_writeset() then continues
+ * after the last piece, and makes the checks that need the whole writeset.
+ */
+extern void mgrepl_apply_piece(const mg_writeset *so_far);
+
+/*
  * End of a transaction.  Before a commit (PRE_COMMIT or just before
  * CommitTransactionCommand): closes relations and executor state; locks stay.
  * After an abort: forgets them, touches nothing, and neither fails nor allocates.

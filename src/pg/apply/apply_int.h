@@ -218,6 +218,7 @@ typedef struct MgTableRef
 	Oid			emptied;		/* the table that a TRUNCATE event has emptied under this number; invalid: none */
 	bool		only_locks;		/* MG_RELATION_LOCKS */
 	bool		keys_compared;	/* at the first row that it changes */
+	ItemPointerData first_row;	/* that row, if it was in a piece and the keys had not arrived */
 	MgTable    *table;
 	int			n_listed;
 	MgListed   *listed;
@@ -257,6 +258,14 @@ extern void mgrepl_chain_remember(MgChains *chains, const MgOpenTable *t);
 /* Fetches that version into t->local_slot, so that the current command can change it. */
 extern void mgrepl_chain_fetch(MgChains *chains, uint32 number, MgOpenTable *t);
 
+/* Rows of pieces whose referenced rows are not locked yet (postponed.c) */
+typedef struct MgPostponed
+{
+	struct MgPostponedRun *runs;
+	Size		n;
+	Size		capacity;
+} MgPostponed;
+
 /* What is being applied, also for messages. */
 typedef struct MgApplyPoint
 {
@@ -265,10 +274,12 @@ typedef struct MgApplyPoint
 	const MgTableName *name;
 	MgTableRef *ref;			/* of the row event at hand */
 	const mg_writeset *ws;
+	bool		is_piece;		/* "ws" has only the events so far, and no keys */
 	bool		in_turn;		/* all earlier writesets were committed when it began */
 	uint64		segment_start;	/* offsets of events */
 	uint64		segment_end;
 	MgChains	chains;
+	MgPostponed *postponed;
 	uint8		row_flags;		/* MG_ROW_* of the row event at hand */
 	uint32		follows;		/* with MG_ROW_FOLLOWS, the version that it replaces */
 } MgApplyPoint;
@@ -306,6 +317,9 @@ extern MgTable *mgrepl_table_by_name(const MgTableName *name);	/* perhaps not bu
  */
 extern MgOpenTable *mgrepl_table_use(MgTable *table, uint64 fingerprint, const MgIdentity *identity,
 									 bool only_locks);
+
+/* Returns the table of a RELATION event, which is opened again if it was closed. */
+extern MgOpenTable *mgrepl_open_ref(const MgTableRef *ref);
 extern bool mgrepl_table_is_open(const MgTable *table);
 
 /* The same if this writeset has used it before, whatever a statement of the writeset has made of it since; NULL if it is gone. */
@@ -399,6 +413,16 @@ extern void mgrepl_learn_foreign_keys(MgTable *table, Relation rel);
 
 /* Locks the rows that this one refers to.  changed == NULL: all its columns are new. */
 extern void mgrepl_lock_referenced(MgOpenTable *t, TupleTableSlot *row, const Bitmapset *changed, mg_seqno seqno);
+
+/* Would that function look for a row?  "changed" is NULL for an insertion. */
+extern bool mgrepl_changes_references(const MgTable *table, const Bitmapset *changed);
+
+/* ---- postponed.c ---- */
+
+/* As mgrepl_lock_referenced().  For a row of a piece, the second function does it later. */
+extern void mgrepl_lock_referenced_when_due(MgOpenTable *t, TupleTableSlot *row,
+											const Bitmapset *changed, const MgApplyPoint *at);
+extern void mgrepl_lock_postponed(MgApplyPoint *at);
 
 /* ---- pg/apply/many.c ---- */
 

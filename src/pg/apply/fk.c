@@ -382,17 +382,29 @@ lock_in_some_leaf(MgOpenTable *t, TupleTableSlot *row, int first, mg_seqno seqno
 		}
 }
 
+static bool
+is_changed(const MgApplyForeignKey *fk, const Bitmapset *changed)
+{
+	bool		any = changed == NULL;
+
+	for (int k = 0; !any && k < fk->n_keys; k++)
+		any = bms_is_member(fk->attnos[k] - FirstLowInvalidHeapAttributeNumber, changed);
+	return any;
+}
+
+bool
+mgrepl_changes_references(const MgTable *table, const Bitmapset *changed)
+{
+	for (int i = 0; i < table->n_foreign_keys; i++)
+		if (is_changed(&table->foreign_keys[i], changed))
+			return true;
+	return false;
+}
+
 void
 mgrepl_lock_referenced(MgOpenTable *t, TupleTableSlot *row, const Bitmapset *changed, mg_seqno seqno)
 {
 	for (int i = 0; i < t->table->n_foreign_keys; i++)
-	{
-		MgApplyForeignKey *fk = &t->table->foreign_keys[i];
-		bool		needed = changed == NULL;
-
-		for (int k = 0; !needed && k < fk->n_keys; k++)
-			needed = bms_is_member(fk->attnos[k] - FirstLowInvalidHeapAttributeNumber, changed);
-		if (needed)
+		if (is_changed(&t->table->foreign_keys[i], changed))
 			lock_in_some_leaf(t, row, i, seqno);
-	}
 }

@@ -55,7 +55,7 @@ finish_row(MgOpenTable *t, TupleTableSlot *row, const MgApplyPoint *at)
 
 	/* The origin has locked no referenced row for these.  A session that deletes one looks into this table, and waits for its lock. */
 	if (t->table->refilled_in != mgrepl_trx.segments || !t->table->is_rewritten)
-		mgrepl_lock_referenced(t, row, NULL, at->seqno);
+		mgrepl_lock_referenced_when_due(t, row, NULL, at);
 }
 
 static void

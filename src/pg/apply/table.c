@@ -767,3 +767,11 @@ mgrepl_table_again(MgTable *table, Oid relid)
 	table_close(rel, NoLock);
 	return mgrepl_table_use(table, fingerprint, &none, false);
 }
+
+/* A statement in between has closed all tables, or the want of locks has. */
+MgOpenTable *
+mgrepl_open_ref(const MgTableRef *ref)
+{
+	return mgrepl_table_is_open(ref->table) ? ref->table->open :
+		mgrepl_table_use(ref->table, ref->fingerprint, &ref->identity, ref->only_locks);
+}

@@ -46,6 +46,7 @@
 #include "pg/capture/evaluate.h"
 #include "pg/capture/keys.h"
 #include "pg/capture/relation.h"
+#include "pg/capture/stream.h"
 #include "pg/capture/unsent_locks.h"
 #include "pg/capture/value_keys.h"
 #include "pg/catalog/ddl_text.h"
@@ -81,6 +82,7 @@
 static void
 cut_back(const MgPosition *to)
 {
+	mgrepl_stream_cut_back(to);
 	for (uint32 i = to->n_tables; i < mgrepl_open.at.n_tables; i++)
 		mgrepl_open.tables[i].current->announced = 0;
 	for (uint32 i = 0; i < to->n_tables; i++)
@@ -149,6 +151,7 @@ mgrepl_capture_reset(void)
 		mgrepl_relation_sweep();	/* SERIALIZABLE readers use descriptions, too */
 		return;
 	}
+	mgrepl_stream_reset();
 	if (mgrepl_open.file > 0)
 		FileClose(mgrepl_open.file);
 	if (mgrepl_open.file_owner > 0)

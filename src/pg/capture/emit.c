@@ -1,5 +1,5 @@
 /*
- * pg/capture/emit.c - the open writeset on its way out.
+ * pg/capture/emit.c - see emit.h.
  *
  * All changes are sent, in the order in which they were captured, so that logical decoding shows
  * the same on every node.  The versions of one row form a chain by their addresses:
@@ -15,19 +15,15 @@
  * statement meets the rows as they were at its time.  Rows that the BEFORE trigger
  * of a TRUNCATE writes are captured after that statement, and do not go out if it removes them.
  *
- * Closing runs the same code without a destination, to learn the size.
+ * Planning runs the same code without a destination, to learn the size.
  */
 #include "postgres.h"
-
-#include <fcntl.h>
-#include <unistd.h>
 
 #include "access/htup_details.h"
 #include "access/relation.h"
 #include "access/tableam.h"
 #include "commands/trigger.h"
 #include "common/hashfn.h"
-#include "datatype/timestamp.h"
 #include "executor/tuptable.h"
 #include "miscadmin.h"
 #include "pgstat.h"
@@ -38,25 +34,18 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
-#include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
 #include "core/buf.h"
 #include "core/writeset.h"
 #include "pg/capture/emit.h"
-#include "pg/capture/icu_keys.h"
 #include "pg/node/error.h"
-#include "pg/submit/reserved.h"
 #include "pg/writeset/capture_event.h"
-#include "pg/writeset/footprint.h"
-#include "pg/writeset/key_hash.h"
 #include "pg/writeset/message_kinds.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/table_info.h"
 
 #define EMIT_CHUNK_BYTES		65536
-
-/* ---- how much it may be ---- */
 
 /* ---- reading what was captured ---- */
 
@@ -148,15 +137,22 @@ read_record(MgWindow *window, uint64 offset, uint32 ahead, MgRecord *record)
 	record->event = p + MG_LOCAL_BYTES;
 }
 
-/* The next event, in order of arrival; *offset starts at 0. */
+/* The next event before "end", in order of arrival. */
 static bool
-next_record(MgWindow *window, uint64 *offset, MgRecord *record)
+next_record(MgWindow *window, uint64 *offset, uint64 end, MgRecord *record)
 {
-	if (*offset == mgrepl_open.at.bytes)
+	if (*offset == end)
 		return false;
 	read_record(window, *offset, EMIT_CHUNK_BYTES, record);
 	*offset += record->len;
 	return true;
+}
+
+static void
+free_window(MgWindow *window)
+{
+	if (window->bytes != NULL)
+		pfree(window->bytes);
 }
 
 /* ---- chains ---- */
@@ -181,14 +177,6 @@ typedef struct MgVersion
 	uint32		awaited_in;		/* the last pass that came to its replacement too early */
 } MgVersion;
 
-/* Set when the writeset is closed; the memory is in mgrepl_writeset_cxt. */
-static struct
-{
-	HTAB	   *versions;		/* NULL: no chains */
-	bool		has_chains;
-	uint32		pass;			/* counts the calls of put_chained() */
-}			plan;
-
 static void
 version_key(MgVersionKey *key, uint32 segment, const MgRecord *record, const ItemPointerData *address)
 {
@@ -199,14 +187,14 @@ version_key(MgVersionKey *key, uint32 segment, const MgRecord *record, const Ite
 }
 
 static MgVersion *
-find_version(uint32 segment, const MgRecord *record, const ItemPointerData *address)
+find_version(const MgEmitPlan *plan, uint32 segment, const MgRecord *record, const ItemPointerData *address)
 {
 	MgVersionKey key;
 
-	if (plan.versions == NULL || ItemPointerGetOffsetNumberNoCheck(address) == InvalidOffsetNumber)
+	if (plan->versions == NULL || ItemPointerGetOffsetNumberNoCheck(address) == InvalidOffsetNumber)
 		return NULL;
 	version_key(&key, segment, record, address);
-	return hash_search(plan.versions, &key, HASH_FIND, NULL);
+	return hash_search(plan->versions, &key, HASH_FIND, NULL);
 }
 
 static inline bool
@@ -221,7 +209,7 @@ mgrepl_capture_visit_rows(MgVisitRow visit, void *arg)
 	MgWindow	window = {0};
 	MgRecord	record;
 
-	for (uint64 offset = 0; next_record(&window, &offset, &record);)
+	for (uint64 offset = 0; next_record(&window, &offset, mgrepl_open.at.bytes, &record);)
 		if (is_row(record.type) &&
 			((record.type != MG_EVENT_INSERT && !visit(arg, record.table - 1, &record.old)) ||
 			 (record.type != MG_EVENT_DELETE && !visit(arg, record.table - 1, &record.new))))
@@ -238,7 +226,7 @@ goes_out(const MgRecord *record, uint32 segment)
 }
 
 static void
-find_chains(MgWindow *window)
+find_chains(MgEmitPlan *plan, MgWindow *window)
 {
 	HASHCTL		ctl = {0};
 	MgRecord	record;
@@ -246,14 +234,14 @@ find_chains(MgWindow *window)
 	ctl.keysize = sizeof(MgVersionKey);
 	ctl.entrysize = sizeof(MgVersion);
 	ctl.hcxt = mgrepl_writeset_cxt;
-	plan.versions = hash_create("mgrepl row versions", 1024, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	plan->versions = hash_create("mgrepl row versions", 1024, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
 
 	for (int pass = 0; pass < 2; pass++)
 	{
-		uint32		segment = 0;
-		uint64		offset = 0;
+		uint32		segment = plan->from.n_barriers;
+		uint64		offset = plan->from.bytes;
 
-		while (next_record(window, &offset, &record))
+		while (next_record(window, &offset, plan->end, &record))
 		{
 			if (record.flags & MG_LOCAL_BARRIER)
 				segment++;
@@ -265,16 +253,16 @@ find_chains(MgWindow *window)
 				MgVersion  *version;
 
 				version_key(&key, segment, &record, &record.old);
-				version = hash_search(plan.versions, &key, HASH_ENTER, NULL);
+				version = hash_search(plan->versions, &key, HASH_ENTER, NULL);
 				*version = (MgVersion) {.key = key,.replaced_at = record.offset};
 			}
 			else if (pass == 1)
 			{
-				MgVersion  *version = find_version(segment, &record, &record.new);
+				MgVersion  *version = find_version(plan, segment, &record, &record.new);
 
 				if (version != NULL)
 				{
-					version->made = plan.has_chains = true;
+					version->made = plan->has_chains = true;
 					version->at = record.offset;
 				}
 			}
@@ -283,114 +271,17 @@ find_chains(MgWindow *window)
 	}
 }
 
-/* ---- where it goes ---- */
-
-/* Where a writeset goes: memory, or a file through a chunk of memory, or nowhere. */
-typedef struct MgSink
-{
-	bool		dry;			/* only to be counted */
-	uint64		n_bytes;
-	uint32		n_events;
-	uint32		n_versions;		/* events with MG_ROW_CONTINUES */
-	char	   *to;				/* next byte; NULL: into the file */
-	const char *path;
-	int			fd;
-	char	   *chunk;
-	uint32		n_chunk;
-	uint32		crc;
-} MgSink;
-
-static void
-sink_write_file(MgSink *sink, const char *bytes, Size len)
-{
-	while (len > 0)
-	{
-		ssize_t		n;
-
-		errno = 0;
-		n = write(sink->fd, bytes, len);
-		if (n < 0 && errno == EINTR)
-			continue;
-		if (n <= 0)
-		{
-			if (errno == 0)
-				errno = ENOSPC;
-			ereport(ERROR,
-					(errcode_for_file_access(),
-					 errmsg("could not write to file \"%s\": %m", sink->path)));
-		}
-		bytes += n;
-		len -= n;
-	}
-}
-
-/* The checksum is taken here, of many events at once: for each by itself that takes twice as long. */
-static void
-sink_write_counted(MgSink *sink, const char *bytes, Size len)
-{
-	sink->crc = mg_crc32c(sink->crc, bytes, len);
-	sink_write_file(sink, bytes, len);
-}
-
-static void
-sink_flush(MgSink *sink)
-{
-	sink_write_counted(sink, sink->chunk, sink->n_chunk);
-	sink->n_chunk = 0;
-}
-
-static void
-sink_put(MgSink *sink, const char *bytes, Size len)
-{
-	sink->n_bytes += len;
-	if (sink->dry)
-		return;
-	if (sink->to != NULL)
-	{
-		sink->crc = mg_crc32c(sink->crc, bytes, len);
-		memcpy(sink->to, bytes, len);
-		sink->to += len;
-		return;
-	}
-	if (sink->n_chunk + len > EMIT_CHUNK_BYTES)
-		sink_flush(sink);
-	if (len > EMIT_CHUNK_BYTES)
-	{
-		sink_write_counted(sink, bytes, len);
-		return;
-	}
-	memcpy(sink->chunk + sink->n_chunk, bytes, len);
-	sink->n_chunk += len;
-}
-
-static void
-sink_put_keys(MgSink *sink)
-{
-#ifdef WORDS_BIGENDIAN
-	for (uint32 i = 0; i < mgrepl_open.at.n_keys; i++)
-	{
-		uint8		key[sizeof(mg_key)];
-
-		mg_store_u64(key, mgrepl_open.keys[i]);
-		sink_put(sink, (const char *) key, sizeof(key));
-	}
-#else
-	sink_put(sink, (const char *) mgrepl_open.keys, (Size) mgrepl_open.at.n_keys * sizeof(mg_key));
-#endif
-}
-
 /* ---- events ---- */
 
 static void
 put_as_captured(MgSink *sink, const MgRecord *record)
 {
-	sink_put(sink, (const char *) record->event, record->len - MG_LOCAL_BYTES);
-	sink->n_events++;
+	mgrepl_sink_put_event(sink, record->event, record->len - MG_LOCAL_BYTES);
 }
 
 /* Sends a row event that replaces the version "old" and makes "new".  Either can be NULL. */
 static void
-put_link(MgSink *sink, const MgRecord *record, const MgVersion *old, MgVersion *new)
+put_link(MgSink *sink, const MgEmitPlan *plan, const MgRecord *record, const MgVersion *old, MgVersion *new)
 {
 	uint8		head[MG_EVENT_HEADER_BYTES + MG_ROW_HEAD_BYTES];
 	uint8		number[sizeof(uint32)];
@@ -405,14 +296,13 @@ put_link(MgSink *sink, const MgRecord *record, const MgVersion *old, MgVersion *
 	if (new != NULL)
 	{
 		head[sizeof(head) - 1] |= MG_ROW_CONTINUES;
-		new->sent_in = plan.pass;
+		new->sent_in = plan->pass;
 		new->number = sink->n_versions++;
 	}
-	sink_put(sink, (const char *) head, sizeof(head));
-	sink_put(sink, (const char *) record->event + sizeof(head), record->len - MG_LOCAL_BYTES - sizeof(head));
+	mgrepl_sink_put_event(sink, head, sizeof(head));
+	mgrepl_sink_put_part(sink, record->event + sizeof(head), record->len - MG_LOCAL_BYTES - sizeof(head));
 	if (old != NULL)
-		sink_put(sink, (const char *) number, sizeof(number));
-	sink->n_events++;
+		mgrepl_sink_put_part(sink, number, sizeof(number));
 }
 
 /*
@@ -420,23 +310,23 @@ put_link(MgSink *sink, const MgRecord *record, const MgVersion *old, MgVersion *
  * waits, and follows the earlier one directly.
  */
 static void
-put_in_chain(MgSink *sink, MgWindow *back, uint32 segment, MgRecord record)
+put_in_chain(MgSink *sink, const MgEmitPlan *plan, MgWindow *back, uint32 segment, MgRecord record)
 {
-	MgVersion  *old = find_version(segment, &record, &record.old);
+	MgVersion  *old = find_version(plan, segment, &record, &record.old);
 
 	if (old != NULL && !old->made)
 		old = NULL;
-	if (old != NULL && old->sent_in != plan.pass)
+	if (old != NULL && old->sent_in != plan->pass)
 	{
-		old->awaited_in = plan.pass;
+		old->awaited_in = plan->pass;
 		return;
 	}
 	for (;;)
 	{
-		MgVersion  *new = find_version(segment, &record, &record.new);
+		MgVersion  *new = find_version(plan, segment, &record, &record.new);
 
-		put_link(sink, &record, old, new);
-		if (new == NULL || new->awaited_in != plan.pass)
+		put_link(sink, plan, &record, old, new);
+		if (new == NULL || new->awaited_in != plan->pass)
 			return;
 		read_record(back, new->replaced_at, 0, &record);
 		old = new;
@@ -450,60 +340,94 @@ put_chains_message(MgSink *sink)
 
 	mg_store_u32(event + 1, 1);
 	event[MG_EVENT_HEADER_BYTES] = MG_MESSAGE_CHAINS;
-	sink_put(sink, (const char *) event, sizeof(event));
-	sink->n_events++;
+	mgrepl_sink_put_event(sink, event, sizeof(event));
 }
 
-static void
-free_window(MgWindow *window)
-{
-	if (window->bytes != NULL)
-		pfree(window->bytes);
-}
-
-static void
-put_chained(MgSink *sink)
+void
+mgrepl_emit_events(MgSink *sink, MgEmitPlan *plan)
 {
 	MgWindow	window = {0};
 	MgWindow	back = {0};
-	uint32		segment = 0;
+	uint32		segment = plan->from.n_barriers;
 	MgRecord	record;
 
-	plan.pass++;
-	if (plan.has_chains)
+	plan->pass++;
+	if (plan->has_chains)
 		put_chains_message(sink);
-	for (uint64 offset = 0; next_record(&window, &offset, &record);)
+	for (uint64 offset = plan->from.bytes; next_record(&window, &offset, plan->end, &record);)
 	{
 		CHECK_FOR_INTERRUPTS();
 		if (record.flags & MG_LOCAL_BARRIER)
 			segment++;
-		if (!is_row(record.type))
+		if (plan->versions == NULL || !is_row(record.type))
 			put_as_captured(sink, &record);
 		else if (goes_out(&record, segment))
-			put_in_chain(sink, &back, segment, record);
+			put_in_chain(sink, plan, &back, segment, record);
 	}
 	free_window(&window);
 	free_window(&back);
 }
 
-static void
-put_events(MgSink *sink)
+MgEmitPlan
+mgrepl_emit_plan(const MgPosition *from, const MgPosition *to)
+{
+	MgEmitPlan	plan = {.from = *from,.end = to->bytes};
+	MgWindow	window = {0};
+	MgSink		counter = {0};
+
+	if (!mgrepl_open.chained)
+	{
+		plan.count.events = to->n_events - from->n_events;
+		plan.count.bytes = to->bytes - from->bytes - (uint64) plan.count.events * MG_LOCAL_BYTES;
+		return plan;
+	}
+	find_chains(&plan, &window);
+	free_window(&window);
+	mgrepl_emit_events(&counter, &plan);
+	plan.count = counter.count;
+	return plan;
+}
+
+void
+mgrepl_emit_free(MgEmitPlan *plan)
+{
+	if (plan->versions != NULL)
+		hash_destroy(plan->versions);
+	plan->versions = NULL;
+}
+
+/* ---- events that other nodes may apply before COMMIT ---- */
+
+/*
+ * An allow-list.  Applying must run no code that needs a trial, and must not depend on whether the
+ * transaction will be prepared.  Each search by content could scan its table once for each piece.
+ */
+static bool
+can_go_early(const MgRecord *record)
+{
+	const MgAnnounced *table = record->table != 0 ? &mgrepl_open.tables[record->table - 1] : NULL;
+
+	if (record->type == MG_EVENT_NOTIFY)
+		return true;
+	if (record->type == MG_EVENT_RELATION)
+		return table->info.plain && table->info.extensions == NIL && !table->is_late;
+	if (record->type == MG_EVENT_UPDATE &&
+		(record->event[MG_EVENT_HEADER_BYTES + MG_ROW_HEAD_BYTES - 1] & MG_ROW_WAS_LOCKED) != 0)
+		return false;
+	return record->type == MG_EVENT_INSERT || (is_row(record->type) && table->info.n_identity > 0);
+}
+
+bool
+mgrepl_emit_can_go_early(const MgPosition *from, const MgPosition *to)
 {
 	MgWindow	window = {0};
 	MgRecord	record;
+	bool		can = true;
 
-	if (mgrepl_open.chained)
-	{
-		put_chained(sink);
-		return;
-	}
-	for (uint64 offset = 0; next_record(&window, &offset, &record);)
-	{
-		put_as_captured(sink, &record);
-		if ((sink->n_events & 0x3fff) == 0)
-			CHECK_FOR_INTERRUPTS();
-	}
+	for (uint64 offset = from->bytes; can && next_record(&window, &offset, to->bytes, &record);)
+		can = can_go_early(&record);
 	free_window(&window);
+	return can;
 }
 
 /* ---- constraints that nobody has looked at ---- */
@@ -533,15 +457,15 @@ hold_against_constraints(Relation rel, const ItemPointerData *address)
  * On one server two rows can be equal after that.  Other nodes have unique indexes, too, and
  * would refuse the second one when its client has heard that it is there.
  */
-static void
-check_unchecked(void)
+void
+mgrepl_capture_check_unchecked(void)
 {
 	MgWindow	window = {0};
 	uint64		offset = 0;
 	MgRecord	record;
 
 	PushActiveSnapshot(GetTransactionSnapshot());
-	while (next_record(&window, &offset, &record))
+	while (next_record(&window, &offset, mgrepl_open.at.bytes, &record))
 	{
 		const MgAnnounced *table = is_row(record.type) && record.type != MG_EVENT_DELETE ? &mgrepl_open.tables[record.table - 1] : NULL;
 		Relation	rel = table != NULL && table->unchecked ? try_relation_open(table->info.relid, NoLock) : NULL;
@@ -554,132 +478,5 @@ check_unchecked(void)
 		relation_close(rel, NoLock);
 	}
 	PopActiveSnapshot();
-	if (window.bytes != NULL)
-		pfree(window.bytes);
-}
-
-/* ---- closing and sending ---- */
-
-static uint64
-total_bytes(void)
-{
-	return MG_WRITESET_HEADER_BYTES + (uint64) mgrepl_open.at.n_keys * sizeof(mg_key) + mgrepl_open.out_bytes;
-}
-
-uint64
-mgrepl_capture_close(void)
-{
-	MG_ASSERT(mgrepl_open.open);
-	if (!mgrepl_open.closed)
-	{
-		if (mgrepl_open.unchecked)
-			check_unchecked();
-		if (mgrepl_open.by_content)
-			mgrepl_capture_key(mg_key_make(mgrepl_key_hash_by_content(), MG_KEY_KEY_SHARE));
-		mgrepl_icu_keys_capture();
-		mg_keys_normalize(mgrepl_open.keys, &mgrepl_open.at.n_keys);
-		mgrepl_open.n_sorted_keys = mgrepl_open.at.n_keys;
-		memset(&plan, 0, sizeof(plan));
-		if (mgrepl_open.chained)
-		{
-			MgWindow	window = {0};
-			MgSink		sink = {.dry = true};
-
-			find_chains(&window);
-			free_window(&window);
-			put_events(&sink);
-			mgrepl_open.out_bytes = sink.n_bytes;
-			mgrepl_open.out_events = sink.n_events;
-		}
-		else
-		{
-			mgrepl_open.out_bytes = mgrepl_open.at.bytes - (uint64) mgrepl_open.at.n_events * MG_LOCAL_BYTES;
-			mgrepl_open.out_events = mgrepl_open.at.n_events;
-		}
-		mgrepl_open.footprint = mgrepl_footprint_encode();
-		if (mgrepl_open.footprint != NULL)
-		{
-			mgrepl_open.out_bytes += mgrepl_open.footprint->len;
-			mgrepl_open.out_events++;
-		}
-		mgrepl_refuse_if_too_big(total_bytes());
-		mgrepl_open.closed = true;
-	}
-	return total_bytes();
-}
-
-void
-mgrepl_capture_wait_reserved(void)
-{
-	MG_ASSERT(mgrepl_open.closed);
-	mgrepl_reserved_wait_keys(mgrepl_open.keys, mgrepl_open.at.n_keys);
-}
-
-void
-mgrepl_capture_emit(mg_seqno last_seen, uint64 trx_id, uint16 flags, char *to, const char *path)
-{
-	mg_writeset_header header;
-	uint8		head[MG_WRITESET_HEADER_BYTES] = {0};
-	MgSink		sink = {0};
-	MemoryContext caller;
-
-	MG_ASSERT(mgrepl_open.closed);
-	memset(&header, 0, sizeof(header));
-	header.flags = flags | MG_WS_UPGRADED | (mgrepl_open.at.n_statements > 0 ? MG_WS_STATEMENT : 0);
-	if (mgrepl_open.has_compressed)
-		header.flags |= MG_WS_COMPRESSED;
-	header.database = mgrepl_database_number();
-	header.last_seen = last_seen;
-	header.trx_id = trx_id;
-	header.time_us = GetCurrentTimestamp() +
-		(POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY;
-	header.n_keys = mgrepl_open.at.n_keys;
-	header.n_events = mgrepl_open.out_events;
-	header.events_len = mgrepl_open.out_bytes;
-	sink.crc = mg_writeset_crc_begin(&header);
-
-	caller = MemoryContextSwitchTo(mgrepl_writeset_cxt);
-	if (to != NULL)
-		sink.to = to + MG_WRITESET_HEADER_BYTES;
-	else
-	{
-		sink.chunk = palloc(EMIT_CHUNK_BYTES);
-		sink.path = path;
-		sink.fd = OpenTransientFile(path, O_CREAT | O_TRUNC | O_WRONLY | PG_BINARY);
-		if (sink.fd < 0)
-			ereport(ERROR,
-					(errcode_for_file_access(),
-					 errmsg("could not create file \"%s\": %m", path)));
-		sink_write_file(&sink, (const char *) head, sizeof(head));
-	}
-	MemoryContextSwitchTo(caller);
-
-	sink_put_keys(&sink);
-	sink.n_bytes = 0;
-	if (mgrepl_open.footprint != NULL)
-	{
-		sink_put(&sink, (const char *) mgrepl_open.footprint->data, mgrepl_open.footprint->len);
-		sink.n_events++;
-	}
-	put_events(&sink);
-	MG_ASSERT(sink.n_bytes == mgrepl_open.out_bytes && sink.n_events == mgrepl_open.out_events);
-
-	if (to == NULL)
-		sink_flush(&sink);
-	mg_writeset_header_encode(&header, sink.crc, head);
-	if (to != NULL)
-		memcpy(to, head, sizeof(head));
-	else
-	{
-		if (lseek(sink.fd, 0, SEEK_SET) != 0)
-			ereport(ERROR,
-					(errcode_for_file_access(),
-					 errmsg("could not seek in file \"%s\": %m", path)));
-		sink_write_file(&sink, (const char *) head, sizeof(head));
-		if (CloseTransientFile(sink.fd) != 0)
-			ereport(ERROR,
-					(errcode_for_file_access(),
-					 errmsg("could not close file \"%s\": %m", path)));
-		pfree(sink.chunk);
-	}
+	free_window(&window);
 }

@@ -1,35 +1,41 @@
 /*
- * pg/capture/emit.h - the open writeset on its way out.
+ * pg/capture/emit.h - reads the captured events of the open writeset, and writes them as they are
+ * sent.
  */
 #ifndef MGREPL_CAPTURE_EMIT_H
 #define MGREPL_CAPTURE_EMIT_H
 
 #include "postgres.h"
 
-#include "core/base.h"
+#include "utils/hsearch.h"
 
-/*
- * Closes the writeset: its events ordered, keys normalized, its size known.
- * ERROR 54000 with a hint if it is over mgrepl.max_ws_size.  Returns total_len.
- */
-extern uint64 mgrepl_capture_close(void);
+#include "pg/capture/sink.h"
+#include "pg/writeset/open_writeset.h"
 
-/*
- * It is closed: waits as long as another node has reserved one of its keys (pg/submit/reserved.h).
- */
-extern void mgrepl_capture_wait_reserved(void);
+/* How a range of captured events is sent.  Its memory is in mgrepl_writeset_cxt. */
+typedef struct MgEmitPlan
+{
+	MgPosition	from;
+	uint64		end;			/* counted as MgPosition.bytes */
+	MgEventCount count;			/* of the events as they are sent */
+	HTAB	   *versions;		/* the row versions that the range replaces; NULL: none are own */
+	bool		has_chains;		/* it has also made one of them */
+	uint32		pass;			/* counts the calls of mgrepl_emit_events() */
+} MgEmitPlan;
+
+/* Chains end with the range, so the caller must send a barrier between two ranges. */
+extern MgEmitPlan mgrepl_emit_plan(const MgPosition *from, const MgPosition *to);
+extern void mgrepl_emit_events(MgSink *sink, MgEmitPlan *plan);
+extern void mgrepl_emit_free(MgEmitPlan *plan);
+
+/* Returns true if other nodes may apply this range before COMMIT.  Earlier ranges must qualify. */
+extern bool mgrepl_emit_can_go_early(const MgPosition *from, const MgPosition *to);
+
+/* Checks the deferrable unique constraints whose triggers have not fired.  Raises their errors. */
+extern void mgrepl_capture_check_unchecked(void);
 
 /* Calls visit() for each changed row version, until it returns false.  "table" counts from 0. */
-struct ItemPointerData;
-typedef bool (*MgVisitRow) (void *arg, uint32 table, struct ItemPointerData *tid);
+typedef bool (*MgVisitRow) (void *arg, uint32 table, ItemPointerData *tid);
 extern void mgrepl_capture_visit_rows(MgVisitRow visit, void *arg);
-
-/*
- * Writes the closed writeset with these header fields: into `to` (total_len
- * bytes), or with to == NULL into the file `path` (created, not synced).
- * `flags` is or-ed with what capture knows itself (MG_WS_STATEMENT).
- */
-extern void mgrepl_capture_emit(mg_seqno last_seen, uint64 trx_id, uint16 flags,
-								char *to, const char *path);
 
 #endif							/* MGREPL_CAPTURE_EMIT_H */

@@ -48,9 +48,10 @@
 #include "core/writeset.h"
 #include "pg/capture/bypass.h"
 #include "pg/capture/capture.h"
-#include "pg/capture/emit.h"
 #include "pg/capture/explain.h"
+#include "pg/capture/finish.h"
 #include "pg/capture/plain.h"
+#include "pg/capture/stream.h"
 #include "pg/commit/commit.h"
 #include "pg/commit/mark.h"
 #include "pg/commit/prepared.h"
@@ -351,8 +352,6 @@ send_writeset(MgSlot *slot, uint64 len, bool is_prepared, bool notifies, MgUntil
 		mgrepl_prepared_require_free();
 	slot->trx_id = trx_id;
 	slot->ws_flags = flags;
-	slot->len = len;
-	slot->in_file = len > MGREPL_SLOT_BYTES;
 	slot->cost_ms = terms.cost_ms;
 	slot->trial_ms = terms.trial_ms;
 	mgrepl_durability_use(slot);
@@ -361,15 +360,7 @@ send_writeset(MgSlot *slot, uint64 len, bool is_prepared, bool notifies, MgUntil
 	slot->durability |= mgrepl_unlocked_entry_flag(len, terms.cost_ms != 0);
 	if (is_leased)
 		slot->durability |= MG_SUBMIT_LEASED;
-	if (slot->in_file)
-	{
-		char		path[MAXPGPATH];
-
-		mgrepl_spool_path(path, sizeof(path), MgMyProcno());
-		mgrepl_capture_emit(slot->last_seen, trx_id, flags, NULL, path);
-	}
-	else
-		mgrepl_capture_emit(slot->last_seen, trx_id, flags, slot->bytes, NULL);
+	mgrepl_capture_emit(slot);
 	MG_DEBUG_POINT(MG_POINT_SUBMIT);
 	reach_step(MG_STEP_SUBMIT);
 	mgrepl_handover_watch();
@@ -526,7 +517,7 @@ close_writeset(Commit *commit)
 	mgrepl_token_capture();
 	mgrepl_locks_capture(commit->is_prepared);
 	capture_guards(commit->is_prepared);
-	commit->terms = mgrepl_confirm_capture(mgrepl_plain_writeset());
+	commit->terms = mgrepl_confirm_capture(mgrepl_plain_writeset(), mgrepl_stream_end() != NULL);
 	commit->notifies = fail_early();
 	commit->len = mgrepl_capture_close();
 	mgrepl_space_claim();

@@ -24,6 +24,14 @@ draft_of(uint64 seqno, int pid)
 	return NULL;
 }
 
+/* Is this an open draft?  It has no rank, and yields to everybody. */
+static bool
+is_early(const MgAhead *draft)
+{
+	return draft != NULL &&
+		pg_atomic_read_u32(unconstify(pg_atomic_uint32 *, &draft->is_early)) != 0;
+}
+
 void
 mgrepl_trials_yield(MgSlot *holder, uint64 trx_id)
 {
@@ -41,7 +49,7 @@ mgrepl_trials_meet(MgSlot *holder, uint64 seqno, int pid)
 	mg_trial_rank own;
 
 	pg_read_barrier();			/* the caller has read the slot's state */
-	if (holder->cost_ms == 0)
+	if (holder->cost_ms == 0 || is_early(draft))
 		return;
 	trx_id = holder->trx_id;
 	own.reserved = (holder->ws_flags & MG_WS_RELEASE) != 0;
@@ -60,7 +68,8 @@ mgrepl_trials_spare(MgSlot *holder, uint64 seqno, int pid)
 {
 	const MgAhead *draft = draft_of(seqno, pid);
 
-	return draft != NULL && !draft->rank.reserved && pg_atomic_read_u64(&holder->reserved_at) != 0;
+	return is_early(draft) ||
+		(draft != NULL && !draft->rank.reserved && pg_atomic_read_u64(&holder->reserved_at) != 0);
 }
 
 bool
@@ -69,8 +78,11 @@ mgrepl_trials_displace(int holder, uint64 seqno, int pid)
 	const MgAhead *draft = draft_of(seqno, pid);
 	int			i = holder - MG_MONITOR_AHEAD;
 
-	return draft != NULL && i >= 0 && mgrepl_shared->ahead[i].rank.origin == draft->rank.origin &&
-		mgrepl_ahead_stage(i) == MG_AHEAD_APPLIED;
+	if (draft == NULL || i < 0 || is_early(draft))
+		return false;
+	return is_early(&mgrepl_shared->ahead[i]) ||
+		(mgrepl_shared->ahead[i].rank.origin == draft->rank.origin &&
+		 mgrepl_ahead_stage(i) == MG_AHEAD_APPLIED);
 }
 
 mg_trial_vote

@@ -30,12 +30,14 @@ extern void mgrepl_trials_meet(MgSlot *holder, uint64 seqno, int pid);
 /*
  * Must the applier wait instead of aborting the holder?  A draft that has reserved nothing waits
  * for a transaction that has, since it would probably fail certification against that reservation.
+ * An open draft waits for every holder.
  */
 extern bool mgrepl_trials_spare(MgSlot *holder, uint64 seqno, int pid);
 
 /*
  * Must the applier "holder", whose draft has voted, roll back for this draft?  An applier can lock
  * more than the origin did, so two trials of one origin can block each other on different nodes.
+ * An open draft rolls back for any complete one.
  */
 extern bool mgrepl_trials_displace(int holder, uint64 seqno, int pid);
 

@@ -11,6 +11,7 @@
  *	4. The heap makes the change, which capture/unsent_locks notes.
  *	5. lock/row_locks releases needless locks.
  *	6. capture/written captures the row.  A speculative insertion counts when it has succeeded.
+ *	7. capture/stream sends the captured rows, if there are enough.
  */
 #include "postgres.h"
 
@@ -18,20 +19,31 @@
 #include "utils/snapmgr.h"
 
 #include "pg/capture/short_rows.h"
+#include "pg/capture/stream.h"
 #include "pg/capture/unsent_locks.h"
 #include "pg/capture/written.h"
 #include "pg/ddl/reconcile/old_rows.h"
 #include "pg/hooks/heap.h"
 #include "pg/lock/cluster_locks.h"
+#include "pg/lock/held_locks.h"
 #include "pg/lock/locks.h"
 #include "pg/lock/on_conflict.h"
 #include "pg/lock/row_locks.h"
 #include "pg/patch/foreign_keys.h"
 #include "pg/patch/heap_callbacks.h"
+#include "pg/shortcut/state.h"
 #include "pg/submit/takeover.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/cost.h"
 #include "pg/writeset/write_counts.h"
+
+/* Without cluster-wide locks, other nodes' sessions would keep running into the rows. */
+static void
+stream_rows(void)
+{
+	if (mgrepl_open.open && mgrepl_held_locks_apply() && !mgrepl_statement_took_shortcut())
+		mgrepl_stream_advance();
+}
 
 static void
 insert_row(Relation rel, TupleTableSlot *row, CommandId command, MgInsertOptions options,
@@ -46,6 +58,7 @@ insert_row(Relation rel, TupleTableSlot *row, CommandId command, MgInsertOptions
 	mgrepl_ddl_old_rows_insert(rel, row, command, options, bulk);
 	mgrepl_row_locks_after_write(&locks, TM_Ok);
 	mgrepl_written_inserted(rel, &row, 1);
+	stream_rows();
 }
 
 static void
@@ -62,6 +75,7 @@ insert_rows(Relation rel, TupleTableSlot **rows, int n, CommandId command,
 	mgrepl_heap.multi_insert(rel, rows, n, command, options, bulk);
 	mgrepl_row_locks_after_write(&locks, TM_Ok);
 	mgrepl_written_inserted(rel, rows, n);
+	stream_rows();
 }
 
 static void
@@ -87,6 +101,7 @@ complete_speculative(Relation rel, TupleTableSlot *row, uint32 token, bool succe
 	if (succeeded)
 	{
 		mgrepl_written_inserted(rel, &row, 1);
+		stream_rows();
 		return;
 	}
 	mgrepl_write_counts_note_withdrawn(RelationGetRelid(rel));
@@ -109,8 +124,10 @@ update_row(Relation rel, ItemPointer tid, TupleTableSlot *row, MG_UPDATE_PARAMET
 	if (result == TM_Ok)
 		mgrepl_unsent_row_sent(rel, tid, *mode);
 	mgrepl_row_locks_after_write(&locks, result);
-	if (result == TM_Ok)
-		mgrepl_written_replaced(rel, old, row);
+	if (result != TM_Ok)
+		return result;
+	mgrepl_written_replaced(rel, old, row);
+	stream_rows();
 	return result;
 }
 
@@ -127,8 +144,10 @@ delete_row(Relation rel, ItemPointer tid, MG_DELETE_PARAMETERS)
 	if (result == TM_Ok)
 		mgrepl_unsent_row_sent(rel, tid, LockTupleExclusive);
 	mgrepl_row_locks_after_write(&locks, result);
-	if (result == TM_Ok)
-		mgrepl_written_replaced(rel, *tid, NULL);
+	if (result != TM_Ok)
+		return result;
+	mgrepl_written_replaced(rel, *tid, NULL);
+	stream_rows();
 	return result;
 }
 

@@ -211,11 +211,14 @@ mgrepl_shmem_startup(void)
 			pg_atomic_init_u32(&s->ahead[i].stage, MG_AHEAD_NONE);
 			pg_atomic_init_u32(&s->ahead[i].pid, 0);
 			pg_atomic_init_u64(&s->ahead[i].base, 0);
+			pg_atomic_init_u64(&s->ahead[i].open_bytes, 0);
+			pg_atomic_init_u32(&s->ahead[i].is_early, 0);
 			pg_atomic_init_u32(&s->ahead[i].meets_prepared, 0);
 			pg_atomic_init_u32(&s->ahead[i].vote, MG_TRIAL_BUSY);
 			s->ahead[i].procno = -1;
 		}
 		pg_atomic_init_u32(&s->some_yield, 0);
+		pg_atomic_init_u32(&s->streams_changed, 0);
 		pg_atomic_init_u32(&s->some_release, 0);
 		pg_atomic_init_u64(&s->confirmed_overdue, 0);
 		pg_atomic_init_u64(&s->confirmed_last, 0);
@@ -255,6 +258,8 @@ mgrepl_shmem_startup(void)
 			pg_atomic_init_u64(&slot->doomed_by, 0);
 			pg_atomic_init_u64(&slot->doomed_at, 0);
 			pg_atomic_init_u64(&slot->yields, 0);
+			pg_atomic_init_u64(&slot->stream_id, 0);
+			pg_atomic_init_u64(&slot->stream_bytes, 0);
 			pg_atomic_init_u64(&slot->reserved_at, 0);
 			pg_atomic_init_u32(&slot->keeps_keys, MG_KEEPS_ALL);
 			pg_atomic_init_u64(&slot->waited_in_vain, 0);

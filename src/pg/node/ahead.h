@@ -8,6 +8,8 @@
  * is known, that process commits it.  An applier of an ordered writeset that needs its locks makes
  * it roll back.  A writeset whose draft is missing at its seqno is applied like any other.
  *
+ * An open draft gets a process while its file still grows (bgworkers/pieces.h).
+ *
  * The provider sets the stages WANTED and VOID, the process the others.
  */
 #ifndef MGREPL_AHEAD_H
@@ -23,7 +25,7 @@
 typedef enum MgAheadStage
 {
 	MG_AHEAD_NONE = 0,			/* free, or given up */
-	MG_AHEAD_WANTED,			/* the file is complete, and no process has taken it yet */
+	MG_AHEAD_WANTED,			/* no process has taken it yet */
 	MG_AHEAD_APPLYING,
 	MG_AHEAD_APPLIED,			/* waits for its place: mgrepl_order_busy of this applier */
 	MG_AHEAD_VOID				/* to be rolled back */
@@ -60,6 +62,13 @@ static inline void
 mgrepl_ahead_path(char *to, size_t cap, uint32 file)
 {
 	mgrepl_spool_path(to, cap, file | 0x80000000U); /* no slot has such a number */
+}
+
+/* The file with the pieces of this slot's running transaction (pg/capture/stream.h) */
+static inline void
+mgrepl_stream_path(char *to, size_t cap, uint32 slot)
+{
+	mgrepl_spool_path(to, cap, slot | 0x40000000U); /* no slot has such a number either */
 }
 
 #endif							/* MGREPL_AHEAD_H */

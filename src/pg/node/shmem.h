@@ -71,12 +71,15 @@ typedef struct MgSlot
 	uint64		len;			/* of the writeset [owner: backend, before state] */
 	uint16		ws_flags;		/* MG_WS_* [owner: backend, before state] */
 	bool		in_file;		/* writeset is in mgrepl_spool_path [owner: backend, before state] */
+	bool		continues_stream;	/* that file was the one of stream_id [owner: backend, before state] */
 	char		reason[MG_REASON_BYTES_MAX];	/* for REFUSED [owner: provider, before state] */
 	mg_unsent	unsent;			/* for REFUSED: the kind of reason ... [owner: provider, before state] */
 	char		refused_by[MG_NAME_BYTES_MAX];	/* ... and the member that caused it, or "" [owner: provider, before state] */
 	uint32		cost_ms;		/* estimated time to apply a draft; 0: it is none [owner: backend, before state] */
 	uint32		trial_ms;		/* time limit of a confirmed writeset; 0: it is plain [owner: backend, before state] */
 	pg_atomic_uint64 yields;	/* trx_id whose trial is to end because another writeset needs its locks [atomic] */
+	pg_atomic_uint64 stream_id; /* names the contents of mgrepl_stream_path; 0: it has none [atomic] */
+	pg_atomic_uint64 stream_bytes;	/* the length of these contents [atomic, before stream_id] */
 
 	/*
 	 * Brute-force abort.  The low 32 bits are the victim's local transaction
@@ -216,7 +219,9 @@ typedef struct MgAhead
 	pg_atomic_uint32 pid;		/* of its process, which outlives a draft; 0: none [atomic] */
 	int			procno;			/* of that process [owner: that process; read alone] */
 	uint32		file;			/* see mgrepl_ahead_path [owner: provider, before WANTED] */
-	uint64		len;			/* of the writeset [owner: provider, before WANTED] */
+	uint64		len;			/* of the writeset [owner: provider, before WANTED, or before open_bytes is 0] */
+	pg_atomic_uint64 open_bytes;	/* the length of the file while it still grows, then 0 [atomic] */
+	pg_atomic_uint32 is_early;	/* 1: the process applies pieces, and "rank" is not known yet [atomic] */
 	uint32		database;		/* as in its header [owner: provider, before WANTED] */
 	bool		knows_base;		/* the origin has sent what it had seen [owner: process, before base] */
 	bool		fresh;			/* only a process that has applied nothing may take it [owner: provider, before WANTED] */
@@ -492,6 +497,7 @@ typedef struct MgShared
 	MgVisible	visible[MGREPL_VISIBLE_MAX];	/* [who has the turn, before n_visible] */
 
 	/* confirmed writesets (pg/submit/confirm.h) */
+	pg_atomic_uint32 streams_changed;	/* 1: the provider has not seen some MgSlot.stream_* yet [atomic] */
 	pg_atomic_uint32 some_yield;	/* 1: the provider has not seen some MgSlot.yields yet [atomic] */
 	pg_atomic_uint32 some_release;	/* 1: some MgSlot.keeps_keys may hold a request [atomic] */
 	pg_atomic_uint64 confirmed_overdue; /* an applier has exceeded the time limit of this seqno [atomic] */

@@ -128,7 +128,8 @@ mgrepl_cache_hide_row_trigger(Relation table, Trigger *trigger)
 {
 	TriggerDesc *triggers = table->trigdesc;
 
-	if ((trigger->tgtype & TRIGGER_TYPE_EVENT_MASK) == 0 || mgrepl_patch_is_disabled(MG_PATCH_CACHES))
+	if ((trigger->tgtype & TRIGGER_TYPE_EVENT_MASK) == 0 ||
+		mgrepl_patch_is_disabled(MG_PATCH_CACHES))
 		return;
 	trigger->tgtype &= ~TRIGGER_TYPE_EVENT_MASK;
 	triggers->trig_insert_after_row = has_after_row_trigger(triggers, TRIGGER_TYPE_INSERT);

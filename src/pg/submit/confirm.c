@@ -86,14 +86,14 @@ put_limits(mg_buf *body)
 }
 
 MgDraftTerms
-mgrepl_confirm_capture(bool is_plain)
+mgrepl_confirm_capture(bool is_plain, bool is_streamed)
 {
 	static mg_buf body;			/* kept, so that an error leaks nothing */
 	MgDraftTerms terms = {.cost_ms = mgrepl_cost_estimate()};
 	bool		is_confirmed = mgrepl_confirm == MG_CONFIRM_ALWAYS ||
 		(mgrepl_confirm == MG_CONFIRM_AUTO && (!is_plain || mgrepl_stall_guard_needs_trial()));
 
-	if (!is_confirmed && !mgrepl_cost_is_high(terms.cost_ms))
+	if (!is_confirmed && !is_streamed && !mgrepl_cost_is_high(terms.cost_ms))
 		return (MgDraftTerms) {0};
 	readers_ms = 0;
 	withdrawn_us = 0;

@@ -30,7 +30,7 @@ typedef struct MgDraftTerms
 } MgDraftTerms;
 
 /* Call this before the writeset is closed.  Adds the message, if one is needed. */
-extern MgDraftTerms mgrepl_confirm_capture(bool is_plain);
+extern MgDraftTerms mgrepl_confirm_capture(bool is_plain, bool is_streamed);
 
 /*
  * Call this while a cancel request is pending in the wait for a verdict.  If the draft is long or

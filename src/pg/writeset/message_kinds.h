@@ -78,6 +78,9 @@
 #define MG_MESSAGE_CONFIRM	136
 #define MG_MESSAGE_DRAFT	137		/* instead: it is only pre-applied */
 
+/* Begins a piece of a streamed writeset (pg/writeset/piece.h). */
+#define MG_MESSAGE_PIECE	212
+
 /* the advisory locks of a transaction that is to be prepared (pg/conflict/prepared_advisory.h) */
 #define MG_MESSAGE_ADVISORY	186
 

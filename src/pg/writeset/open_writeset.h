@@ -137,10 +137,6 @@ typedef struct MgOpenWriteset
 
 	MgLargeObject  *touched;
 	uint32		cap_touched;
-
-	uint64		out_bytes;		/* of events as they will be sent; set by close */
-	uint32		out_events;
-	const mg_buf *footprint;	/* the first of them, or NULL */
 } MgOpenWriteset;
 
 extern MgOpenWriteset mgrepl_open;

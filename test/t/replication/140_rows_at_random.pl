@@ -15,6 +15,8 @@ use MgCluster;
 use MgSeed;
 use Test::More;
 
+MgCluster::use_small_pieces();
+
 my $seed = MgSeed::init();
 my $rounds = $ENV{MG_ROUNDS} // ($ENV{MGREPL_LONG} ? 100 : 2);
 my $c = MgCluster->new(calm => 1, node_conf => { 2 => "mgrepl.capture_mem = 64kB\n" });	# one of them reads its rows back from a file

@@ -7,6 +7,8 @@ use MgCluster;
 use MgStream;
 use Test::More;
 
+MgCluster::use_small_pieces();
+
 MgLogs::expect(qr/there is no transaction in progress/);
 
 my $conf = "max_prepared_transactions = 2\nclient_min_messages = error\n";

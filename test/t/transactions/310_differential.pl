@@ -19,6 +19,8 @@ use MgWorkload;
 use PostgreSQL::Test::Utils qw(append_to_file);
 use Test::More;
 
+MgCluster::use_small_pieces();
+
 my ($first, $seeds, $minutes) = ($ENV{FIRST} || MgSeed::init(), $ENV{SEEDS} || 10, $ENV{MINUTES});
 
 # The short timeout lets many ordinary waits reach the deadlock detector.

@@ -13,6 +13,8 @@ use MgHistory;
 use MgSeed;
 use Test::More;
 
+MgCluster::use_small_pieces();
+
 srand MgSeed::init();
 
 my $faults = $ENV{MG_FAULTS} || ($ENV{MGREPL_LONG} ? 12 : 1);

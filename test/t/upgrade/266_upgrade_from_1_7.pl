@@ -115,6 +115,17 @@ sub bytes_of_long_value
 	return $c->status(2, 'replicated_bytes') - $before;
 }
 
+# Returns the number of files with pieces that node 2 has just before a large transaction commits.
+sub streams_of_large_transaction
+{
+	return $c->sql(2, q{BEGIN;
+		INSERT INTO packed SELECT string_agg(md5(n::text || g), '') FROM generate_series(1, 2) n,
+			generate_series(1, 31250) g GROUP BY n;
+		SELECT count(*) FROM pg_ls_dir(current_setting('mgrepl.gcache_dir') || '/spool') f
+			WHERE split_part(f, '.', 1)::bigint >> 30 = 1;
+		COMMIT});
+}
+
 check_long_work('release 1.7', 1);
 
 $c->node(2)->stop('immediate');
@@ -129,6 +140,7 @@ for my $i (2, 3, 1)
 		check_long_work('beside release 1.7', 2);
 		is(renewed_entries(1), 2, 'release 1.7 has both entries');
 		cmp_ok(bytes_of_long_value(), '>', 1_000_000, 'release 1.7 gets no compressed value');
+		is(streams_of_large_transaction(), 0, 'nor a streamed writeset');
 		$c->kill_node(3);
 		$release->start($c, 3);
 		MgRelease::wait_for_all($c);
@@ -155,6 +167,7 @@ $clients->goes_on('the extension is updated');
 $clients->stop($c->all);
 
 MgCluster::wait_for('values to be sent compressed', sub { bytes_of_long_value() < 100_000 });
+is(streams_of_large_transaction(), 1, 'large transactions are sent while they run');
 is($c->sql($_, 'SELECT min(length(v)) FROM packed'), 1_000_000, "node $_ has the long values") for $c->all;
 is($c->sql($_, "SELECT count(*) FROM pg_indexes WHERE tablename = 'indexed'"),
 	2, "node $_ has both indexes") for $c->all;

@@ -1,0 +1,42 @@
+/*
+ * pg/capture/stream.h - sends a large transaction's rows while it runs (decision 0170).
+ *
+ * The captured events are appended in pieces to a file, which is the beginning of a streamed
+ * writeset (core/writeset.h).  The provider sends that file as an open draft.  The session never
+ * waits for that, and does not learn whether it happens: the file is a valid beginning in any case.
+ *
+ * Pieces end for good at the first event that other nodes must not apply early.  The rest then
+ * follows at COMMIT.  A rollback into a piece voids all of them, and the writeset leaves in the
+ * ordinary format.
+ */
+#ifndef MGREPL_CAPTURE_STREAM_H
+#define MGREPL_CAPTURE_STREAM_H
+
+#include "postgres.h"
+
+#include "pg/capture/emit.h"
+#include "pg/writeset/open_writeset.h"
+
+/*
+ * Call after a row was captured, if the transaction holds its rows' locks in the cluster.  Writes a
+ * piece if enough has accumulated.  Raises an error if the file cannot be written.
+ */
+extern void mgrepl_stream_advance(void);
+
+/* Returns the end of the last piece, or NULL if the writeset has none. */
+extern const MgPosition *mgrepl_stream_end(void);
+
+/* The size of the pieces as events, with the message that ends them */
+extern MgEventCount mgrepl_stream_size(void);
+
+/*
+ * At COMMIT, for a writeset with pieces.  Opens "path" as a sink that contains the leader and all
+ * pieces.  Returns true if that is the file which the provider has been sending.
+ */
+extern bool mgrepl_stream_continue(MgSink *sink, const char *path);
+
+/* Call before events are rolled back, and when the transaction ends.  Neither can fail. */
+extern void mgrepl_stream_cut_back(const MgPosition *to);
+extern void mgrepl_stream_reset(void);
+
+#endif							/* MGREPL_CAPTURE_STREAM_H */
