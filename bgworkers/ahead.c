@@ -52,6 +52,7 @@
 
 #define BLOCKED_AFTER_MS	2
 #define PATIENCE_MS			1000	/* for one lock */
+#define EARLY_PATIENCE_MS	200		/* the same for an open draft */
 #define PLAIN_ATTEMPTS		4		/* without a trial; each one can leave dead rows */
 #define PAUSE_MAX_MS		100		/* between attempts */
 #define IDLE_MS				5000
@@ -185,6 +186,9 @@ apply_draft(uint64 base)
 	{
 		(void) pg_atomic_exchange_u32(&ahead->is_early, 1);
 		begin_transaction();
+
+		/* In a deadlock with a session, this process must give up first. */
+		LockTimeout = Max(Min(EARLY_PATIENCE_MS, DeadlockTimeout / 2), 1);
 		mgrepl_pieces_apply(which, draft_context);
 	}
 	open_draft(&ws);

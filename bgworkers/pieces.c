@@ -7,16 +7,11 @@
  */
 #include "postgres.h"
 
-#include <fcntl.h>
-#include <unistd.h>
-
 #include "miscadmin.h"
-#include "storage/proc.h"
 #include "utils/snapmgr.h"
 
 #include "bgworkers/applying.h"
 #include "bgworkers/pieces.h"
-#include "host/os/memory.h"
 #include "pg/conflict/awaited.h"
 #include "pg/node/ahead.h"
 #include "pg/node/order.h"
@@ -24,7 +19,6 @@
 #include "pg/writeset/piece.h"
 
 #define CHECK_MS		10		/* between searches for waiters */
-#define LOCK_WAIT_MS	200
 #define IDLE_US			INT64CONST(30000000)	/* the transaction holds back VACUUM meanwhile */
 
 static void
@@ -92,8 +86,6 @@ mgrepl_pieces_apply(int which, MemoryContext context)
 	int64		moved_us = mgrepl_now_us();
 	uint64		received;
 
-	/* In a deadlock with a session, this process must give up first. */
-	LockTimeout = Max(Min(LOCK_WAIT_MS, DeadlockTimeout / 2), 1);
 	while ((received = pg_atomic_read_u64(&ahead->open_bytes)) != 0)
 	{
 		uint64		end;

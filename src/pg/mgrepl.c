@@ -22,6 +22,7 @@
 #include "pg/capture/hide.h"
 #include "pg/capture/install.h"
 #include "pg/capture/new_uuids.h"
+#include "pg/capture/written.h"
 #include "pg/catalog/unlogged.h"
 #include "pg/commit/commit.h"
 #include "pg/commit/prepared.h"

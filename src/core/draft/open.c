@@ -34,28 +34,6 @@ mg_node_open_bytes(mg_node *node, int32_t slot)
 	return u != NULL ? u->a.got : 0;
 }
 
-static void
-forget(mg_node *node, mg_upload *u)
-{
-	MG_ASSERT(u >= node->open_drafts && u < node->open_drafts + node->n_open_drafts);
-	*u = node->open_drafts[--node->n_open_drafts];
-}
-
-void
-mg_open_draft_end(mg_node *node, mg_upload *u)
-{
-	mg_draft_end(node, u);
-	mg_assembly_free(node, &u->a);
-	forget(node, u);
-}
-
-void
-mg_open_drafts_end(mg_node *node)
-{
-	while (node->n_open_drafts > 0)
-		mg_open_draft_end(node, &node->open_drafts[0]);
-}
-
 /* ---- growing ---- */
 
 /* Returns the transfer of this draft to a peer, or NULL if none has begun. */
@@ -123,7 +101,8 @@ mg_open_draft_submit(mg_node *node, mg_upload *open, const mg_input *in)
 	u->draft = open->draft;
 	u->lane = open->lane;
 	u->is_open = true;
-	forget(node, open);
+	open->a.bytes = NULL;		/* so the members are told nothing */
+	mg_open_draft_end(node, open);
 	return u;
 }
 

@@ -20,7 +20,7 @@ extern void mg_on_open_input(mg_node *node, const mg_input *in, bool may_begin);
 extern mg_upload *mg_open_draft_of_slot(mg_node *node, int32_t slot);
 extern mg_upload *mg_open_draft_by_number(mg_node *node, uint64_t number);
 
-/* Voids one open draft, or all of them. */
+/* Voids one open draft, or all of them.  These are in core/group/upload.c. */
 extern void mg_open_draft_end(mg_node *node, mg_upload *u);
 extern void mg_open_drafts_end(mg_node *node);
 

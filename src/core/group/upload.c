@@ -4,6 +4,7 @@
  * It becomes a message, with a number, only when it is whole (chunk.c). A very large
  * one is a draft in between (draft.c); the peers hear when that ends.
  */
+#include "core/draft/open.h"
 #include "core/group/group.h"
 
 void
@@ -87,6 +88,22 @@ mg_upload_end(mg_node *node, mg_upload *u)
 	mg_assembly_free(node, &u->a);
 	mg_cert_forget(u->looking.run);
 	*u = node->uploads[--node->n_uploads];
+}
+
+void
+mg_open_draft_end(mg_node *node, mg_upload *u)
+{
+	MG_ASSERT(u >= node->open_drafts && u < node->open_drafts + node->n_open_drafts);
+	mg_draft_end(node, u);
+	mg_assembly_free(node, &u->a);
+	*u = node->open_drafts[--node->n_open_drafts];
+}
+
+void
+mg_open_drafts_end(mg_node *node)
+{
+	while (node->n_open_drafts > 0)
+		mg_open_draft_end(node, &node->open_drafts[0]);
 }
 
 /* Tells the owner that it was not sent, and forgets it. */

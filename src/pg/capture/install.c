@@ -37,10 +37,8 @@
 #include "utils/syscache.h"
 
 #include "pg/capture/install.h"
-#include "pg/capture/written.h"
 #include "pg/catalog/ddl_tree.h"
 #include "pg/node/error.h"
-#include "pg/patch/builtins.h"
 #include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
 #include "pg/util/extension.h"
@@ -49,23 +47,6 @@
 
 #define CAPTURE_SCHEMA			"mgrepl"
 #define CAPTURE_FUNCTION		"capture_row"
-
-/* Outside the main database the extension is optional, so a built-in function stands in. */
-#define STAND_IN				F_SUPPRESS_REDUNDANT_UPDATES_TRIGGER
-
-static Datum
-call_stand_in(PG_FUNCTION_ARGS)
-{
-	if (CALLED_AS_TRIGGER(fcinfo) && ((TriggerData *) fcinfo->context)->tg_trigger->tgisinternal)
-		return mgrepl_capture_row(fcinfo);
-	return suppress_redundant_updates_trigger(fcinfo);
-}
-
-void
-mgrepl_capture_install_stand_in(void)
-{
-	mgrepl_builtins_replace(&(MgReplacement) {STAND_IN, call_stand_in}, 1);
-}
 
 /* Whatever right the role has to the schema. */
 static Oid
@@ -78,7 +59,7 @@ extension_function(void)
 Oid
 mgrepl_capture_function(void)
 {
-	return mgrepl_database_number() != 0 ? STAND_IN : extension_function();
+	return mgrepl_database_number() != 0 ? MG_CAPTURE_STAND_IN : extension_function();
 }
 
 static bool
@@ -355,7 +336,7 @@ mgrepl_capture_missing(void)
 static int
 install_all(Oid function)
 {
-	Oid			former = function == STAND_IN ? extension_function() : InvalidOid;
+	Oid			former = function == MG_CAPTURE_STAND_IN ? extension_function() : InvalidOid;
 	List	   *tables;
 	ListCell   *cell;
 	int			n = 0;
@@ -393,7 +374,7 @@ Datum
 mgrepl_capture_restore(PG_FUNCTION_ARGS)
 {
 	if (PG_GETARG_BOOL(0) || OidIsValid(get_extension_oid(OWN_EXTENSION, true)))
-		(void) install_all(PG_GETARG_BOOL(0) ? STAND_IN : extension_function());
+		(void) install_all(PG_GETARG_BOOL(0) ? MG_CAPTURE_STAND_IN : extension_function());
 	PG_RETURN_VOID();
 }
 

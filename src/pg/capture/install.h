@@ -27,10 +27,10 @@ extern bool mgrepl_capture_install(Oid relid);
 extern void mgrepl_capture_keep_firing(Oid trigger);
 
 /*
- * From _PG_init.  Outside the main database, capture triggers name a built-in function
- * (decision 0042).
+ * Outside the main database the extension is optional, so capture triggers name this built-in
+ * function (decision 0042).
  */
-extern void mgrepl_capture_install_stand_in(void);
+#define MG_CAPTURE_STAND_IN		F_SUPPRESS_REDUNDANT_UPDATES_TRIGGER
 
 /* What that trigger calls; InvalidOid in the main database without the extension. */
 extern Oid	mgrepl_capture_function(void);

@@ -12,6 +12,8 @@
 #include "catalog/namespace.h"
 #include "commands/trigger.h"
 #include "parser/parsetree.h"
+#include "utils/fmgroids.h"
+#include "utils/fmgrprotos.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -23,6 +25,7 @@
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/sequence_unlogged.h"
+#include "pg/patch/builtins.h"
 #include "pg/patch/caches.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -111,6 +114,20 @@ mgrepl_capture_row(PG_FUNCTION_ARGS)
 		note_change(data->tg_relation, data->tg_trigslot,
 					TRIGGER_FIRED_BY_UPDATE(data->tg_event) ? data->tg_newslot : NULL);
 	return PointerGetDatum(NULL);
+}
+
+static Datum
+call_stand_in(PG_FUNCTION_ARGS)
+{
+	if (CALLED_AS_TRIGGER(fcinfo) && ((TriggerData *) fcinfo->context)->tg_trigger->tgisinternal)
+		return mgrepl_capture_row(fcinfo);
+	return suppress_redundant_updates_trigger(fcinfo);
+}
+
+void
+mgrepl_capture_install_stand_in(void)
+{
+	mgrepl_builtins_replace(&(MgReplacement) {MG_CAPTURE_STAND_IN, call_stand_in}, 1);
 }
 
 /*

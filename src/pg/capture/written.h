@@ -29,6 +29,9 @@ extern void mgrepl_written_replaced(Relation rel, ItemPointerData old, TupleTabl
 /* The capture trigger */
 extern PGDLLEXPORT Datum mgrepl_capture_row(PG_FUNCTION_ARGS);
 
+/* From _PG_init.  Makes the internal triggers that name MG_CAPTURE_STAND_IN call that function. */
+extern void mgrepl_capture_install_stand_in(void);
+
 /*
  * Call these before a statement opens its tables, to spare it the queue of capture triggers.  A
  * partition to which it routes rows is spared from its next statement on.
