@@ -615,11 +615,42 @@ identity_changed(const MgRelInfo *info, Relation rel, TupleTableSlot *old, Tuple
 	return false;
 }
 
+/*
+ * Returns true if an index cannot be evaluated for a row whose index entries PostgreSQL is about to
+ * insert.  The error is then left to PostgreSQL, which first reports those of earlier indexes.
+ */
+static bool
+is_bound_to_fail(Relation rel, const MgRowChange *change)
+{
+	const MgRelInfo *info = change->info;
+	HeapTupleHeader header;
+
+	if (info->n_evaluated == 0 || mgrepl_rows_are_late(rel))
+		return false;
+	header = header_of(change->new);
+	if (header == NULL || HeapTupleHeaderIsHeapOnly(header))
+		return false;
+	for (int i = 0; i < info->n_evaluated; i++)
+	{
+		MgEvaluated *e = &info->evaluated[i];
+
+		if (!e->can_fail || e->busy || mgrepl_try_evaluate(e, change->new, change->number))
+			continue;
+		if (e->was_reentered)
+			return false;		/* PostgreSQL would not raise that error */
+		mgrepl_open.at.lacks_row = true;
+		return true;
+	}
+	return false;
+}
+
 static void
-capture_insert(MgRelInfo *info, TupleTableSlot *new)
+capture_insert(MgRelInfo *info, Relation rel, TupleTableSlot *new)
 {
 	MgRowChange change = {.info = info,.new = new,.number = ++mgrepl_open.rows};
 
+	if (is_bound_to_fail(rel, &change))
+		return;
 	mgrepl_keys_insert(info->keys, new, change.number);
 	add_row(MG_EVENT_INSERT, &change, 0, NULL, &new->tts_tid);
 }
@@ -638,6 +669,8 @@ capture_update(MgRelInfo *info, Relation rel, TupleTableSlot *old, TupleTableSlo
 	 */
 	bool		locks_keys = was_locked && mgrepl_is_transparent();
 
+	if (is_bound_to_fail(rel, &change))
+		return;
 	mgrepl_unsent_check_change(rel, old, new, own);
 	change.was_own = own;
 
@@ -713,7 +746,7 @@ mgrepl_capture_change(Relation rel, TupleTableSlot *old, TupleTableSlot *new)
 	if (new != NULL)
 		check_pending(info, rel, new);
 	if (old == NULL)
-		capture_insert(info, new);
+		capture_insert(info, rel, new);
 	else if (new == NULL)
 		capture_delete(info, rel, old);
 	else

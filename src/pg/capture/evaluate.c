@@ -13,6 +13,7 @@
 #include "common/hashfn.h"
 #include "executor/executor.h"
 #include "nodes/nodeFuncs.h"
+#include "optimizer/clauses.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
@@ -41,21 +42,21 @@ mgrepl_index_is_evaluated(Relation index)
 		!heap_attisnull(index->rd_indextuple, Anum_pg_index_indpred, NULL);
 }
 
-/* As they are stored: they are not simplified, for which functions would be called. */
+/* Tests the expressions and the predicate as stored, because to simplify them calls functions. */
 static bool
-shows_numbers(Relation index)
+any_part(Relation index, bool (*test) (Node *part))
 {
 	static const AttrNumber parts[] = {Anum_pg_index_indexprs, Anum_pg_index_indpred};
-	bool		shows = false;
+	bool		found = false;
 
 	for (int i = 0; i < lengthof(parts); i++)
 	{
 		bool		isnull;
 		Datum		source = SysCacheGetAttr(INDEXRELID, index->rd_indextuple, parts[i], &isnull);
 
-		shows |= !isnull && mgrepl_differ_shows_numbers(stringToNode(TextDatumGetCString(source)));
+		found |= !isnull && test(stringToNode(TextDatumGetCString(source)));
 	}
-	return shows;
+	return found;
 }
 
 uint64
@@ -77,7 +78,8 @@ mgrepl_evaluated_describe(MgEvaluated *e, Relation index)
 	e->indexoid = RelationGetRelid(index);
 	e->name = pstrdup(RelationGetRelationName(index));
 	e->has_predicate = !heap_attisnull(index->rd_indextuple, Anum_pg_index_indpred, NULL);
-	e->is_own = shows_numbers(index);
+	e->is_own = any_part(index, mgrepl_differ_shows_numbers);
+	e->can_fail = any_part(index, contain_leaked_vars);
 	e->digest = mgrepl_evaluated_digest(index);
 	e->places = palloc(Max(list_length(expressions), 1) * sizeof(int));
 	e->codecs = palloc(Max(list_length(expressions), 1) * sizeof(MgCodec *));
@@ -152,6 +154,7 @@ evaluate_in_silence(MgEvaluated *e, TupleTableSlot *slot)
 bool
 mgrepl_evaluate(MgEvaluated *e, TupleTableSlot *slot, uint64 row)
 {
+	e->was_reentered |= e->busy;
 	if (e->busy)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

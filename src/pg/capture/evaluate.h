@@ -23,6 +23,7 @@ typedef struct MgEvaluated
 	uint64		digest;			/* and if both compute the same, as far as mgrepl_evaluated_digest() can tell */
 	bool		has_predicate;
 	bool		is_own;			/* each node has other values in it, and evaluates them */
+	bool		can_fail;		/* it passes a column to a function that is not leakproof */
 	int			n_expressions;
 	int		   *places;			/* of the expressions, among the index's columns */
 	Oid		   *types;			/* of each expression */
@@ -36,6 +37,7 @@ typedef struct MgEvaluated
 	/* The row that was evaluated last. */
 	uint64		row;			/* the caller's number for it; 0 none */
 	bool		busy;			/* is being evaluated */
+	bool		was_reentered;	/* a function of it has written to its table, which is refused */
 	bool		holds;			/* the predicate is true, or there is none */
 	Datum		values[INDEX_MAX_KEYS];
 	bool		isnull[INDEX_MAX_KEYS];
@@ -64,7 +66,7 @@ extern bool mgrepl_evaluate(MgEvaluated *e, TupleTableSlot *slot, uint64 row);
 /*
  * Call this first for a row that PostgreSQL has not evaluated.  Returns false if a function fails.
  * That must not stop a deletion, and for a new row PostgreSQL reports the error itself, after the
- * function's notices and the errors of earlier indexes.
+ * function's notices and the errors of earlier indexes.  Raises errors that a retry may avoid.
  */
 extern bool mgrepl_try_evaluate(MgEvaluated *e, TupleTableSlot *slot, uint64 row);
 

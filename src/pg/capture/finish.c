@@ -14,6 +14,7 @@
 #include "pg/capture/icu_keys.h"
 #include "pg/capture/stream.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/submit/reserved.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/capture_event.h"
@@ -59,6 +60,13 @@ mgrepl_capture_close(void)
 	MG_ASSERT(mgrepl_open.open);
 	if (mgrepl_open.closed)
 		return total_bytes();
+	if (mgrepl_open.at.lacks_row)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot replicate a row for which a function of an index has failed"),
+				 errdetail("The function failed only when mgrepl called it."),
+				 errhint("A function of an index must be immutable."),
+				 mgrepl_errfinal()));
 	if (mgrepl_open.unchecked)
 		mgrepl_capture_check_unchecked();
 	if (mgrepl_open.by_content)

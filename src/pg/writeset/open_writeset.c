@@ -30,7 +30,7 @@ static int64 claimed_bytes = 0;
 bool
 mgrepl_capture_pending(void)
 {
-	return mgrepl_open.open && mgrepl_open.at.n_events > 0;
+	return mgrepl_open.open && (mgrepl_open.at.n_events > 0 || mgrepl_open.at.lacks_row);
 }
 
 bool

@@ -61,6 +61,7 @@ typedef struct MgPosition
 	uint64		bytes;			/* of events with their local heads */
 	uint64		added;			/* those of them that add data */
 	bool		in_tablespace;	/* some of that is outside the database's tablespace */
+	bool		lacks_row;		/* a row was left out, because its statement was bound to fail */
 	uint32		n_events;
 	uint32		n_statements;
 	uint32		n_not_plain;	/* events whose type needs confirmation */

@@ -224,6 +224,16 @@ must($one, 'CREATE TABLE share (id int PRIMARY KEY, n int); CREATE UNIQUE INDEX 
 must($one, 'INSERT INTO share VALUES (1, 1)');
 is(outcome($one->run('INSERT INTO share VALUES (2, 0)')), '22012', 'an index expression fails');
 is(outcome($one->run('INSERT INTO share VALUES (1, 0)')), '23505', '... but only after the earlier indexes');
+must($one, 'INSERT INTO share VALUES (3, 2)');
+is(outcome($one->run('UPDATE share SET id = 1, n = 0 WHERE id = 3')), '23505', '... also in an update');
+
+# The function fails at its first call only, which is that of the capture.
+must($one, 'CREATE SEQUENCE calls; CREATE TABLE fickle (id int PRIMARY KEY)');
+must($one, q{CREATE FUNCTION fickle(int) RETURNS int IMMUTABLE LANGUAGE plpgsql
+	AS 'BEGIN RETURN $1 / (nextval(''public.calls'') > 1)::int; END'});
+must($one, 'CREATE INDEX ON fickle (fickle(id))');
+is(outcome($one->run('INSERT INTO fickle VALUES (1)')), '0A000', 'a row that was not captured cannot commit');
+is(must($one, 'SELECT count(*) FROM fickle'), 0, '... and is gone');
 
 # ---- hot rows ----
 my $script = $c->node(1)->basedir . '/hot.sql';
