@@ -49,6 +49,8 @@ my $leader = $c->address(1);
 ok($c->wait_sql($new, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'OPEN'),
 	'a node from a base backup is in no cluster until it joins');
 is($c->sql($new, 'SET mgrepl.dirty_reads = on; SELECT count(*) FROM t'), $c->sql(1, 'SELECT count(*) FROM t'), 'it can be read by who asks for it');
+ok($c->wait_sql($new, q{SELECT count(*) > 0 FROM mgrepl.conditions WHERE is_self AND condition = 'duplicate'}, 't'),
+	'it finds that it is a copy');
 $c->refuses($new, q{UPDATE t SET v = 'astray'}, '55000', qr/is a copy of a member/, 'a write before it has joined');
 $c->refuses($new, q{SELECT mgrepl.join('http://example.org')}, '22023', qr/address/, 'join: another scheme');
 $c->refuses($new, q{SELECT mgrepl.join('gcomm://127.0.0.1:')}, '22023', qr/address/, 'join: an empty port');
