@@ -279,7 +279,8 @@ take_bytes(world *w, sim_host *h, struct sim_ahead *a, const mg_effect *e, const
 	trx = mg_load_u64(a->first + TRX_ID_AT);
 	if (trx == 0 && is_whole)
 		trx = mg_load_u64(a->last + TRX_ID_AT);
-	a->trx = w->trx[trx].trial.on ? trx : a->trx;
+	if (trx != 0 && w->trx[trx].trial.on)
+		a->trx = trx;
 }
 
 /* A piece of another member's draft, to be applied ahead.  Any of them may be one too many. */
