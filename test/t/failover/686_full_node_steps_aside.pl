@@ -130,7 +130,9 @@ $c->wait_synced(2);
 inserts(2, 'the DROP has freed its disk, too');
 
 # ---- the arbitrator fails ----
-fill(2);
+# The applier frees the table's blocks after its commit, so the disk can need filling again.
+MgCluster::wait_for('n2 is short of space',
+	sub { $c->sql(2, $listed) =~ /n2:/ or do { fill(2); 0 } });
 wait_aside(2);
 $c->pause_appliers(2);
 inserts(1, 'n1 is alone again');
