@@ -761,7 +761,7 @@ extern void upload_writeset(world *w, sim_host *h, int slot, uint64_t trx, uint1
 extern void uploads_advance(world *w, sim_host *h);
 extern void streams_advance(world *w, sim_host *h);
 
-/* Rewrites an ordinary writeset as a streamed one that begins with the slot's stream.  Returns its length. */
+/* Makes "bytes" a streamed writeset that continues the slot's open draft.  Returns its length. */
 extern size_t streams_convert(sim_host *h, int slot, mg_writeset_header *header, uint8_t *bytes);
 extern void drafts_advance(world *w, sim_host *h);
 extern void draft_shown(world *w, sim_host *h, int slot);

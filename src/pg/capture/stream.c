@@ -39,7 +39,7 @@ static struct
 	uint32		n_pieces;
 	uint32		capacity;
 	bool		is_halted;		/* no further piece will be written */
-	bool		has_file;		/* the file at mgrepl_stream_path() is this transaction's */
+	bool		has_file;		/* whether this transaction has created the stream's file */
 	MgSink		written;		/* the state of that file after the last piece */
 }			stream;
 
@@ -129,7 +129,7 @@ withdraw_file(void)
 	announce_change();
 	mgrepl_stream_path(path, sizeof(path), MgMyProcno());
 	if (stream.has_file)
-		(void) unlink(path);	/* otherwise the next stream of this slot replaces it */
+		(void) unlink(path);	/* a file that remains is replaced by the slot's next stream */
 	stream.has_file = false;
 }
 

@@ -35,8 +35,10 @@ extern MgEventCount mgrepl_stream_size(void);
  */
 extern bool mgrepl_stream_continue(MgSink *sink, const char *path);
 
-/* Call before events are rolled back, and when the transaction ends.  Neither can fail. */
+/* Adjusts the stream to a rollback of the events after "to".  Call it first.  Raises no error. */
 extern void mgrepl_stream_cut_back(const MgPosition *to);
+
+/* Ends the stream at the end of its transaction, and removes its file.  Raises no error. */
 extern void mgrepl_stream_reset(void);
 
 #endif							/* MGREPL_CAPTURE_STREAM_H */

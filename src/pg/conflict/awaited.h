@@ -8,7 +8,7 @@
 
 #include "storage/lock.h"
 
-/* Returns the modes of the lock "held" that count as blocking this waiter, if they conflict. */
+/* Returns those modes of "held" that are tested for a conflict with the waiter's request. */
 typedef LOCKMASK (*MgBlockingModes) (const LockInstanceData *held, int waiter_pid);
 
 /*

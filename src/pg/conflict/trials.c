@@ -24,7 +24,7 @@ draft_of(uint64 seqno, int pid)
 	return NULL;
 }
 
-/* Is this an open draft?  It has no rank, and yields to everybody. */
+/* Returns true if the draft's transaction is still running.  Such a draft loses every conflict. */
 static bool
 is_early(const MgAhead *draft)
 {
