@@ -139,7 +139,9 @@ sub frame
 	return pack('A4SSLL', 'MGFR', $p{version} // 1, 0, 16 + length $rest, crc32c($rest)) . $rest;
 }
 
-# What ZeroMQ's DEALER says: greeting, READY, then each frame as a message.
+# Sends what ZeroMQ's DEALER sends: greeting, READY, then each frame as a message.  Returns the
+# socket.  Keep it open until the node has read the frames, because a node without keys refuses a
+# connection whose owner it can no longer look up.
 sub zmq_send
 {
 	my ($address, $routing_id, @frames) = @_;
@@ -151,11 +153,7 @@ sub zmq_send
 	my $ready = "\5READY\x0bSocket-Type" . pack('N/a*', 'DEALER') . "\x08Identity" . pack('N/a*', $routing_id);
 	print $socket "\4" . chr(length $ready) . $ready;
 	print $socket "\2" . pack('Q>', length $_) . $_ for @frames;
-	shutdown $socket, 1;
-	my $ignored;
-	1 while sysread $socket, $ignored, 65536;
-	close $socket;
-	return 1;
+	return $socket;
 }
 
 for my $i (1 .. 3)
@@ -168,6 +166,7 @@ for my $i (1 .. 3)
 }
 cluster_works('bytes that are not ZeroMQ');
 
+my @noisy;
 for my $i (1 .. 3)
 {
 	my $before = $c->status($i, 'frames_damaged');
@@ -181,17 +180,22 @@ for my $i (1 .. 3)
 		map({ frame(pack('CL<', $_, 40) . noise(40)) } 0 .. 20),       # messages of every type, of noise
 		map({ frame(pack('CL<', $_, 40) . noise(40), incarnation => 0, member => 1, epoch => 1 << 40) } 0 .. 20),
 	);
-	ok(zmq_send($c->address($i), '', @frames), "node $i: " . @frames . " frames of noise from a stranger");
-	ok(zmq_send($c->address($i), 'M' . noise(12), @frames), "node $i: the same from somebody who looks like a node");
+	my $stranger = zmq_send($c->address($i), '', @frames);
+	ok($stranger, "node $i: " . @frames . " frames of noise from a stranger");
+	my $lookalike = zmq_send($c->address($i), 'M' . noise(12), @frames);
+	ok($lookalike, "node $i: the same from somebody who looks like a node");
 	MgCluster::wait_for("node $i to count damaged frames", sub { $c->status($i, 'frames_damaged') > $before });
 	pass("node $i counts them in mgrepl.status");
+	push @noisy, $stranger, $lookalike;
 }
 cluster_works('damaged frames');
+close $_ for @noisy;
 
 {
 	# The log names one frame every now and then, and may have named the noise before.
+	my @sockets;
 	MgCluster::wait_for('a log line about the version', sub {
-		zmq_send($c->address(1), 'M' . noise(12), frame(pack('CL<', 1, 0), version => 99));
+		push @sockets, zmq_send($c->address(1), 'M' . noise(12), frame(pack('CL<', 1, 0), version => 99));
 		PostgreSQL::Test::Utils::slurp_file($c->node(1)->logfile) =~ /protocol version 99/;
 	});
 	pass('a frame of another protocol version is named in the log');
