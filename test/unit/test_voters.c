@@ -417,6 +417,71 @@ one_success_suffices_after_a_restart(void **state)
 	world_free(w);
 }
 
+/* Node 3 has no weight and has applied the writeset.  The vote waits for node 0. */
+static world *
+vote_waits_beside_weightless_member(mg_seqno *writeset)
+{
+	world	   *w = three_members_of(4, seed_of_run());
+
+	w->h[3].node->config.weight = 0;
+	join_and_wait(w, 3, 50, 0);
+	*writeset = one_of_three_applies(w);
+	w->h[0].cut = true;
+	the_others_fail(w, *writeset);
+	w->h[1].hangs = w->h[2].hangs = true;
+	assert_vote_awaits_node_0(w, *writeset);
+	assert_true(w->h[3].committed >= *writeset);
+	return w;
+}
+
+static void
+no_commit_builds_on_a_writeset_that_a_majority_failed(void **state)
+{
+	mg_seqno	writeset;
+	world	   *w = vote_waits_beside_weightless_member(&writeset);
+
+	(void) state;
+	submit_now(w, 3);
+	run(w, 2000, 0);
+	assert_int_equal(mg_node_unordered(w->h[3].node), 1);
+
+	/* Node 0 returns, but its vote is still unknown.  Only node 3 has to wait. */
+	w->h[0].cut = false;
+	w->h[0].hangs = true;
+	w->h[0].committed = writeset - 1;
+	restart(w, 0);
+	run(w, 4000, 0);
+	assert_int_equal(mg_node_view(w->h[1].node)->n_absent, 0);
+	assert_int_equal(mg_node_unordered(w->h[3].node), 1);
+	submit_now(w, 1);
+	run(w, 400, 0);
+	assert_int_equal(mg_node_unordered(w->h[1].node), 0);
+
+	w->h[0].hangs = false;
+	run(w, 8000, 0);
+	assert_int_equal(w->h[3].stands, writeset);
+	assert_int_equal(mg_node_unordered(w->h[3].node), 0);
+	assert_false(mg_node_differs(w->h[3].node));
+	world_free(w);
+}
+
+static void
+an_open_vote_on_one_failure_delays_no_writeset(void **state)
+{
+	world	   *w = three_members(seed_of_run());
+	mg_seqno	writeset = one_of_three_applies(w);
+
+	(void) state;
+	w->h[1].stuck = writeset;
+	run(w, 2000, 0);
+	assert_int_equal(w->h[0].node->n_outcomes, 0);
+	assert_int_equal(w->h[1].node->stuck, writeset);
+	submit_now(w, 0);
+	run(w, 400, 0);
+	assert_true(w->h[0].committed > writeset);
+	world_free(w);
+}
+
 int
 main(void)
 {
@@ -434,6 +499,8 @@ main(void)
 		cmocka_unit_test(an_awaited_member_returns_without_its_identity),
 		cmocka_unit_test(a_member_that_left_before_a_writeset_is_not_awaited),
 		cmocka_unit_test(one_success_suffices_after_a_restart),
+		cmocka_unit_test(no_commit_builds_on_a_writeset_that_a_majority_failed),
+		cmocka_unit_test(an_open_vote_on_one_failure_delays_no_writeset),
 	};
 
 	cmocka_set_test_filter(getenv("MG_TEST"));

@@ -1057,6 +1057,7 @@ extern void mg_on_stuck(mg_node *node, mg_seqno seqno, uint8_t why);
 extern void mg_on_settled(mg_node *node, mg_seqno seqno);
 extern void mg_deliver_outcome(mg_node *node, const mg_entry *e);
 extern void mg_decide_outcome(mg_node *node);
+extern mg_seqno mg_failed_on_majority(const mg_node *node);
 extern bool mg_will_differ(const mg_node *node);
 extern void mg_is_out(mg_node *node);
 extern void mg_outcome_follow_view(mg_node *node, const mg_view *view);

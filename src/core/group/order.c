@@ -122,6 +122,20 @@ count_writeset(mg_node *node, mg_member_id origin)
 		node->sole_writer.of_peer[i]++;
 }
 
+/* Has this origin committed the writeset that a majority could not apply?  See outcome.c. */
+static bool
+awaits_vote(const mg_node *node, mg_member_id origin, mg_seqno disputed)
+{
+	int			i;
+
+	if (disputed == 0)
+		return false;
+	if (origin == node->self)
+		return node->committed >= disputed;
+	i = mg_peer_of_member(node, origin);
+	return i >= 0 && node->peers[i].committed >= disputed;
+}
+
 /* Gives the waiting messages their places, round robin over the origins. */
 void
 mg_order_pending(mg_node *node)
@@ -135,6 +149,7 @@ mg_order_pending(mg_node *node)
 		!mg_node_has_slow_quorum(node);
 	bool		is_busy = node->now_us - node->ordered_us < node->config.batch_us;
 	mg_flow_limit limit = {0};
+	mg_seqno	disputed = node->leading ? mg_failed_on_majority(node) : 0;
 
 	node->order_gathers = false;
 	if (node->leading)
@@ -145,7 +160,7 @@ mg_order_pending(mg_node *node)
 		mg_pending *p = mg_origin_next_to_order(node, o);
 		mg_entry_header h;
 
-		if (p == NULL ||
+		if (p == NULL || awaits_vote(node, o->id, disputed) ||
 			(o->id == node->self && mg_is_large(node, p->len) && !mg_large_is_spread(node, p->msgno)))
 		{
 			idle++;

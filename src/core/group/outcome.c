@@ -21,6 +21,10 @@
  * waits until that member returns, its node turns out to need a state transfer, or the operator
  * removes its vote (docs/decisions/0154).
  *
+ * While a majority has failed, the leader orders no writesets of a member that has committed the
+ * disputed one.  That member would acknowledge them, and they could be skipped with it.  Other
+ * origins are not delayed, because their appliers can be waiting for a submitted transaction.
+ *
  * Weight is that of the data members in the view that do not differ already.
  * A member that fails because its own files are damaged differs at once, so it has no vote.
  * Who cannot apply what was there before it came in has no word: the cluster that
@@ -362,9 +366,16 @@ disputed(const mg_node *node, uint8_t *why)
 	return low;
 }
 
-/* False if it cannot be told yet. */
-static bool
-judge(const mg_node *node, mg_outcome *o)
+/* The weights in the vote on one writeset */
+typedef struct tally
+{
+	uint64_t	all;
+	uint64_t	applied;
+	uint64_t	failed;
+} tally;
+
+static tally
+count_votes(const mg_node *node, mg_seqno seqno)
 {
 	uint64_t	all = 0,
 				applied = 0,
@@ -377,7 +388,7 @@ judge(const mg_node *node, mg_outcome *o)
 
 		if (!is_counted(node, member))
 			continue;
-		w = did(node, member->id, o->seqno);
+		w = did(node, member->id, seqno);
 		if (w == HAS_FAILED_LATE)
 			continue;
 		all += member->weight;
@@ -385,14 +396,43 @@ judge(const mg_node *node, mg_outcome *o)
 		failed += w == HAS_FAILED ? member->weight : 0;
 	}
 	MG_ASSERT(applied + failed <= all);
+	return (tally) {.all = all,.applied = applied,.failed = failed};
+}
+
+static bool
+majority_failed(const tally *t)
+{
+	return t->failed * 2 > t->all || t->all == 0;
+}
+
+/* Returns the undecided writeset that a majority could not apply, or 0 if there is none. */
+mg_seqno
+mg_failed_on_majority(const mg_node *node)
+{
+	uint8_t		why;
+	mg_seqno	seqno = disputed(node, &why);
+	tally		t;
+
+	if (seqno == 0)
+		return 0;
+	t = count_votes(node, seqno);
+	return majority_failed(&t) ? seqno : 0;
+}
+
+/* False if it cannot be told yet. */
+static bool
+judge(const mg_node *node, mg_outcome *o)
+{
+	tally		t = count_votes(node, o->seqno);
+
 	if (mg_members_changed_since(node, o->seqno) || member_restarted_since(node, o->seqno))
 	{
-		o->aside = applied == 0;
-		return applied > 0 || failed == all;
+		o->aside = t.applied == 0;
+		return t.applied > 0 || t.failed == t.all;
 	}
-	if (failed * 2 > all || all == 0)
+	if (majority_failed(&t))
 		o->aside = true;
-	else if (applied * 2 > all || applied + failed == all)
+	else if (t.applied * 2 > t.all || t.applied + t.failed == t.all)
 		o->aside = false;
 	else
 		return false;
