@@ -153,9 +153,15 @@ bench-release: export BENCH_FILTER ?= ^loopback|^zones .* one-node
 bench-release:
 	@BENCH_SYSTEMS='mgrepl-baseline mgrepl' BENCH_ALTERNATE=1 bash test/bench/run
 
-bench-loopback: export BENCH_FILTER ?= ^compare .* (8|9|63)$$|^distance|^slot|^sequences|^groups|^(standbys|mgrepl-one) large-(insert|update)
+bench-loopback: export BENCH_FILTER ?= ^compare .* (8|9|63)$$|^distance|^slot|^sequences|^groups
 bench-loopback:
 	@bash test/bench/run
+
+# Flushes would distort the estimate, so the files are on tmpfs.  Those of "memory" are too large.
+.PHONY: bench-critical
+bench-critical: export BENCH_DIR ?= $(if $(filter memory,$(BENCH_PART)),,/dev/shm)
+bench-critical:
+	@BENCH_FILTER='^critical' bash test/bench/run
 
 bench-group:
 	@bash test/bench/group

@@ -27,7 +27,7 @@
 # transactions.  A second, short run of the same load is counted: CPU, context
 # switches and system calls of each kind of process and thread.  It is apart
 # because counting costs time.  With BENCH_PROFILE a third one tells the functions
-# (profile.pl).  Large transactions and idle systems: large.pl.  Transparent against
+# (profile.pl).  Large transactions: critical.pl.  Idle systems: idle.pl.  Transparent against
 # optimistic mode: modes.pl.  Several databases: databases.pl.  Galera, distance and more
 # nodes: compare.pl.  Many tables: tables.pl.  A cluster slot: slot.pl.  Node groups: groups.pl.
 # Sequences: sequences.pl.  The main benchmark, in three zones: zones.pl.
@@ -40,8 +40,8 @@ use List::Util qw(shuffle sum0);
 use POSIX qw(WNOHANG);
 use Time::HiRes qw(time);
 
-require "$FindBin::RealBin/$_.pl" for qw(compare costs databases delay galera groups large modes profile sequences slot sysbench tables
-  zone zone_systems zones);
+require "$FindBin::RealBin/$_.pl" for qw(common compare costs critical critical_kinds critical_path databases delay galera
+  groups idle modes profile sequences slot sysbench tables zone zone_systems zones);
 
 my $work    = $ENV{BENCH_WORK} or die "called by test/bench/run\n";
 my $bin     = $ENV{MG_BIN};
@@ -562,7 +562,7 @@ sub make_baseline
 	return make_cluster($name, $settings, $own_scale, $network, $ENV{BENCH_BASELINE} || die "$name needs BENCH_BASELINE\n");
 }
 
-my @systems = grep { large_wanted($_->{name}) || pgbench_wanted($_->{name}) } (
+my @systems = grep { single_wanted($_->{name}) || pgbench_wanted($_->{name}) } (
 	{ name => 'plain',         make => \&make_plain },
 	{ name => 'standbys',      make => sub { make_standbys() } },
 	{ name => 'mgrepl-one',    make => \&make_cluster, settings => '' },
@@ -587,7 +587,6 @@ for my $script (@scripts)
 {
 	measure($script, $_, @systems) for @clients;
 }
-measure_large(@systems);
 measure_tables(@systems);
 stop(reverse @{ $_->{servers} }) for @systems;
 measure_modes($work, $perf ? $counted : 0);
@@ -595,6 +594,7 @@ measure_databases($work);
 measure_slot($work);
 measure_sequences($work);
 measure_groups($work);
+measure_critical();
 measure_compare();
 measure_nodes();
 die 'these cases have failed: ', join(', ', @failed_cases), "\n" if @failed_cases;

@@ -85,7 +85,7 @@ sub with_spread
 {
 	my ($name, $format, @values) = @_;
 	return (
-		$name          => sprintf($format, large_median(@values)),
+		$name          => sprintf($format, median(@values)),
 		"${name}_low"  => sprintf($format, min @values),
 		"${name}_high" => sprintf($format, max @values));
 }
@@ -251,7 +251,7 @@ sub compare_report
 	my $kinds = $run->{busiest_kinds};
 	my $median = sub {
 		my ($name, $format) = @_;
-		return ($name => $run->{$name} && sprintf $format, large_median(@{ $run->{$name} }));
+		return ($name => $run->{$name} && sprintf $format, median(@{ $run->{$name} }));
 	};
 
 	print json(

@@ -48,6 +48,7 @@ my %label = (
 
 # The names of loads in the README.
 my %plain_name = (
+	delete_narrow     => '`DELETE` of narrow rows',
 	oltp_update_index => 'single-row updates',
 	oltp_write_only   => 'write transactions',
 	oltp_read_write   => 'read-write transactions',
@@ -166,16 +167,19 @@ sub distance_row
 	return ("`$r->{script}`", label_of($r->{system}), (map { number($_, 1) } @ms{ 0, 2, 50 }), number($r->{retries}, 2));
 }
 
-sub large_row
+sub critical_row
 {
 	my ($r) = @_;
-	return (
-		sprintf('`%s` of %s rows', uc $r->{script} =~ s/large-//r, number($r->{rows})),
-		label_of($r->{system}),
-		number($r->{commit_s}, 2),
-		spread($r, 'ratio_to_standbys'),
-		number(max(@$r{ grep { /^longest_without_commit/ } keys %$r }), 2),
+	return ("`$r->{script}`", (map { number($_) } @$r{qw(rows standbys_ms)}),
+		(map { number($_, 2) } @$r{qw(leader follower galera backend sender receiver applier)}),
 		join ', ', map { number($r->{"${_}_mb"}) } qw(backend provider applier));
+}
+
+# Returns the higher of the two ratios in a result of critical.pl, or in its published row.
+sub worse_ratio
+{
+	my ($r) = @_;
+	return max(map { $_ // 0 } @$r{qw(leader follower)});
 }
 
 sub slot_row
@@ -232,8 +236,8 @@ my @tables = (
 		\&throughput_row, place => 'all-nodes|five-nodes|new-connections|one-follower' ],
 	[   $page, 'load | system | no delay | 2 ms | 50 ms | retries at 50 ms',
 		\&distance_row, round_trip_ms => 50 ],
-	[   $full, 'statement | system | time (s) | ratio | longest pause (s) | memory (MB)',
-		\&large_row, script => 'large-.*' ],
+	[   $full, 'kind | rows | standbys (ms) | leader | follower | Galera | backend | sender | receiver | applier | memory (MB)',
+		\&critical_row, figure => 'critical' ],
 	[   $full, 'clients | throughput with the slot | CPU for each transaction',
 		\&slot_row, system => 'slot' ],
 	[   $full, 'layout | per second | busiest data node (µs) | ratio | its share of the data | query node (µs) | all nodes (µs)',
@@ -380,13 +384,14 @@ sub update_readme
 	my $header  = 'Case | Compared with | mgrepl';
 	my @systems = qw(standbys Galera);
 	my $distant = reduce { $a->{ratio} >= $b->{ratio} ? $a : $b } published(\&distance_row, '50 ms');
-	my $large   = reduce { $a->{ratio} >= $b->{ratio} ? $a : $b } published(\&large_row, 'ratio');
+	my $large   = reduce { worse_ratio($a) >= worse_ratio($b) ? $a : $b } published_rows(\&critical_row);
 	my @rows    = (
 		(map { readme_zones_row('Three zones, clients beside the leader', 'one-node', $_) } @systems),
 		(map { readme_zones_row('Three zones, clients in all of them', 'spread', $_) } @systems),
 		(map { readme_loopback_row($_) } @systems),
 		readme_worst_row('Worst case for sites 50 ms apart', $distant, "$distant->{figure} ms instead of $distant->{base} ms"),
-		readme_worst_row('Worst case for large transactions', $large, "$large->{figure} times as long"),
+		readme_worst_row('Worst case for large transactions', { load => $large->{kind}, reference => 'standbys' },
+			'An estimated ' . worse_ratio($large) . ' times as long'),
 		readme_failover_row('The leader is killed', 'longest_gap_kill9_leader'),
 		readme_failover_row('The leader stops responding', 'longest_gap_sigstop3_leader'));
 
@@ -429,6 +434,7 @@ if ($readme)
 my @input = map { decode_json($_) } grep { /^[{]/ } <<>>;
 @results = last_results(grep { !$_->{per} } @input) or die "the input has no results\n";
 @results = grep { ($_->{system} // '') ne 'mgrepl-baseline' } @results if $update;
+@results = sort { worse_ratio($b) <=> worse_ratio($a) } @results;    # stable, so other results keep their order
 for my $table (@tables)
 {
 	my ($path, $header, $row, @patterns) = @$table;

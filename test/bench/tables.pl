@@ -30,7 +30,7 @@ sub tables_part
 sub measure_tables
 {
 	my (@all) = @_;
-	my @systems = grep { large_is_chosen($_->{name}, 'tables') } @all;
+	my @systems = grep { single_is_chosen($_->{name}, 'tables') } @all;
 	my %sessions = map { $_->{name} => session_open($_->{servers}[0]) } @systems;
 
 	for my $step (@steps)

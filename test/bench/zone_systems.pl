@@ -1,4 +1,4 @@
-# test/bench/zone_systems.pl - the systems that zones.pl compares, and their tables.
+# test/bench/zone_systems.pl - the systems that zones.pl and critical.pl compare.
 #
 # A system has a "name", a "kind" from %kinds, three "servers" and, unless it runs on loopback, a
 # "zone" of zone.pl.  Its first server is loaded alone and then copied, which is much faster than
@@ -88,12 +88,12 @@ sub postgres_digest
 
 sub standbys_make
 {
-	my ($name, $network, @names) = @_;
+	my ($name, $network, %p) = @_;
 	my @servers = make_standbys(
-		conf    => $postgres_conf . "wal_keep_size = 1GB\n",
+		conf    => $postgres_conf . "wal_keep_size = 1GB\n$p{conf}",
 		network => $network,
 		commit  => 'on',
-		load    => sub { postgres_load(@_, @names) });
+		load    => sub { postgres_load(@_, @{ $p{tables} }) });
 
 	@$_{qw(database tcp_host)} = ($database, '127.0.0.1') for @servers;
 	return @servers;
@@ -129,11 +129,11 @@ sub main_database
 
 sub mgrepl_make
 {
-	my ($name, $network, @names) = @_;
+	my ($name, $network, %p) = @_;
 	my $work    = $ENV{BENCH_WORK};
 	my $bin     = $name eq 'mgrepl' ? $ENV{MG_BIN} : $ENV{BENCH_BASELINE}
 	  or die "$name needs BENCH_BASELINE\n";
-	my $conf    = $postgres_conf . ($ENV{BENCH_CONF} // '') . "\n";
+	my $conf    = $postgres_conf . $p{conf} . ($ENV{BENCH_CONF} // '') . "\n";
 	my @nodes   = new_server("$name-1", bin => $bin, conf => $conf);
 	my $control = sub {
 		my ($i, @arguments) = @_;
@@ -145,7 +145,7 @@ sub mgrepl_make
 		read_pid($node);
 	};
 
-	postgres_load($nodes[0], @names);
+	postgres_load($nodes[0], @{ $p{tables} });
 	$control->(1, qw(init -U postgres --database=mgrepl --node-name=node1 --invite=),
 		"--cluster-name=$name");
 	for my $i (2, 3)
@@ -189,15 +189,16 @@ sub galera_answer
 
 sub galera_make
 {
-	my ($name, $network, @names) = @_;
+	my ($name, $network, %p) = @_;
+	my @names  = @{ $p{tables} };
 	my $schema = schema_sql('bigint AUTO_INCREMENT PRIMARY KEY', 'seq_1_to_%d', @names);
 	my $analyze = 'ANALYZE TABLE ' . join ', ', @names;
 
 	return make_galera(
 		$ENV{BENCH_WORK}, $name, $name eq 'galera-sync' ? 1 : 0, $network,
 		has_tcp => 1,
-		options => \@galera_options,
-		load    => sub { galera_answer(@_, "SET wsrep_on = 0; $schema $analyze") });
+		options => $p{galera_options} // \@galera_options,
+		load    => sub { galera_answer(@_, "SET wsrep_on = 0; $schema $analyze") if @names });
 }
 
 sub galera_set_cache
@@ -253,9 +254,11 @@ my %kinds = (
 		discard         => \&stop,
 		has_slow_clocks => 1 });
 
+# %p can have the names of the "tables" to load, further "conf" for PostgreSQL, and "galera_options"
+# that replace those above.
 sub system_make
 {
-	my ($name, $has_zone, @names) = @_;
+	my ($name, $has_zone, %p) = @_;
 	my $kind    = $kinds{ $name =~ s/-.*//r };
 	my $zone    = $has_zone ? make_zone($name, $kind->{has_slow_clocks} // 0) : undef;
 	my $network = $zone     ? $zone->{network} : make_network(3);
@@ -266,7 +269,7 @@ sub system_make
 		kind    => $kind,
 		zone    => $zone,
 		network => $network,
-		servers => [ $kind->{make}->($name, $network, @names) ] };
+		servers => [ $kind->{make}->($name, $network, tables => [], conf => '', %p) ] };
 }
 
 # Returns the server for the clients of each zone that has some.

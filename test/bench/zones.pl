@@ -288,7 +288,7 @@ sub zones_cases
 	{
 		push @{ $tables{$_} }, @{ $case->{tables} } for zones_system_names($case);
 	}
-	my %system = map { $_ => system_make($_, $network eq 'zones', uniq @{ $tables{$_} }) }
+	my %system = map { $_ => system_make($_, $network eq 'zones', tables => [ uniq @{ $tables{$_} } ]) }
 	  sort keys %tables;
 
 	system 'sync', '--file-system', $ENV{BENCH_WORK} if %system;
