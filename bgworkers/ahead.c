@@ -390,6 +390,7 @@ end_draft(void)
 static bool
 try_again_after_pieces(const ErrorData *error)
 {
+	(void) mgrepl_applying_timed_out(); /* the next attempt has its own limit */
 	pg_atomic_write_u32(&ahead->meets_prepared, 0);
 	if (!is_wanted())
 		return false;

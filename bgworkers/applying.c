@@ -135,11 +135,13 @@ mgrepl_applying_writeset(const mg_writeset *ws, uint64 seqno)
 }
 
 void
-mgrepl_applying_piece(const mg_writeset *so_far)
+mgrepl_applying_piece(const mg_writeset *so_far, uint32 work_ms)
 {
+	mgrepl_environment_reset();
 	mgrepl_fit_require_open(so_far);
 	mgrepl_readers_begin(MG_AHEAD_SEQNO, 0);
-	time_left_ms = work_left_ms = 0;
+	time_left_ms = 0;
+	work_left_ms = work_ms;
 	current_seqno = MG_AHEAD_SEQNO;
 	mgrepl_apply_piece(so_far);
 	current_seqno = 0;

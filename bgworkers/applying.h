@@ -31,8 +31,8 @@ extern void mgrepl_applying_unwatch(void);
  */
 extern void mgrepl_applying_writeset(const mg_writeset *ws, uint64 seqno);
 
-/* The same for mgrepl_apply_piece().  A piece runs no code that needs a time limit. */
-extern void mgrepl_applying_piece(const mg_writeset *so_far);
+/* The same for mgrepl_apply_piece().  It is canceled after "work_ms", unless that is 0. */
+extern void mgrepl_applying_piece(const mg_writeset *so_far, uint32 work_ms);
 
 /* Call this after each attempt at a draft.  Was it canceled because of its statement_timeout? */
 extern bool mgrepl_applying_timed_out(void);

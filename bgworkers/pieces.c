@@ -4,6 +4,10 @@
  * An ordered writeset or a complete draft that needs one of this process's locks has it cancelled
  * by the resolver.  Sessions do not call the resolver, so this process looks for them itself.  It
  * aborts nobody (pg/conflict/trials.h).
+ *
+ * The nodes need different times for a long statement, so this one can finish well before the
+ * origin.  To discard that work at once would block the table's users a second time at COMMIT.  So
+ * both of the following limits are extended by the time that the statements have taken.
  */
 #include "postgres.h"
 
@@ -20,6 +24,15 @@
 
 #define CHECK_MS		10		/* between searches for waiters */
 #define IDLE_US			INT64CONST(30000000)	/* the transaction holds back VACUUM meanwhile */
+
+/* Times of the work on one draft, as mgrepl_now_us() */
+typedef struct Progress
+{
+	int64		moved_us;		/* the end of the last piece */
+	int64		checked_us;		/* the last search for waiters */
+	int64		awaited_us;		/* since when each search has found one; 0: the last has not */
+	int64		statements_us;	/* the total duration of the pieces with statements */
+} Progress;
 
 static void
 abandon(const char *reason)
@@ -46,36 +59,61 @@ blocking_modes(const LockInstanceData *held, int waiter_pid)
 }
 
 static void
-require_out_of_the_way(int which)
+require_out_of_the_way(int which, Progress *progress)
 {
-	static int64 checked_us = 0;
+	int64		now_us = mgrepl_now_us();
 
 	if (!mgrepl_ahead_works(which))
 		abandon("it was withdrawn");
-	if (mgrepl_now_us() - checked_us < CHECK_MS * INT64CONST(1000))
+	if (now_us - progress->checked_us < CHECK_MS * INT64CONST(1000))
 		return;
-	checked_us = mgrepl_now_us();
-	if (mgrepl_process_is_awaited(MyProcPid, blocking_modes))
+	progress->checked_us = now_us;
+	if (!mgrepl_process_is_awaited(MyProcPid, blocking_modes))
+		progress->awaited_us = 0;
+	else if (progress->awaited_us == 0)
+		progress->awaited_us = now_us;
+	if (progress->awaited_us != 0 && now_us - progress->awaited_us >= progress->statements_us)
 		abandon("another process needs one of its locks");
 }
 
-/* Returns the end of the piece at "offset" if it can be applied now, and otherwise 0. */
-static uint64
-next_piece_end(int which, const uint8 *events, uint64 offset, uint64 received)
+/* Returns the header of the piece at "offset" if it can be applied now, or else the length 0. */
+static MgPieceHeader
+next_piece(int which, const uint8 *events, uint64 offset, uint64 received)
 {
+	const MgPieceHeader none = {0};
 	MgPieceHeader header;
 	uint64		available;
 
 	if (received < MG_WRITESET_HEADER_BYTES + offset + MG_PIECE_HEADER_BYTES)
-		return 0;
+		return none;
 	available = received - MG_WRITESET_HEADER_BYTES - offset - MG_PIECE_HEADER_BYTES;
 	header = mgrepl_piece_header_decode(events + offset);
 	if (header.len == 0 || header.len > available ||
 		mgrepl_order_must_wait(header.base, MG_MONITOR_AHEAD + which))
-		return 0;
+		return none;
 	if (!mg_events_are_whole(events + offset + MG_PIECE_HEADER_BYTES, header.len))
 		abandon("a piece is damaged");
-	return offset + MG_PIECE_HEADER_BYTES + header.len;
+	return header;
+}
+
+/* Adds the piece to "so_far", and applies it. */
+static void
+apply_piece(mg_writeset *so_far, MgPieceHeader piece, Progress *progress)
+{
+	int64		start_us = mgrepl_now_us();
+
+	so_far->header.events_len += MG_PIECE_HEADER_BYTES + piece.len;
+	if (piece.has_statement)
+		so_far->header.flags |= MG_WS_STATEMENT;
+	PushActiveSnapshot(GetTransactionSnapshot());
+	mgrepl_applying_watch(CHECK_MS);
+	mgrepl_applying_piece(so_far, piece.work_ms);
+	mgrepl_applying_unwatch();
+	PopActiveSnapshot();
+	InvalidateCatalogSnapshot();	/* or CREATE INDEX CONCURRENTLY would wait for it */
+	progress->moved_us = mgrepl_now_us();
+	if (piece.has_statement)
+		progress->statements_us += progress->moved_us - start_us;
 }
 
 void
@@ -83,28 +121,19 @@ mgrepl_pieces_apply(int which, MemoryContext context)
 {
 	MgAhead    *ahead = &mgrepl_shared->ahead[which];
 	mg_writeset so_far = {.events = map_events(ahead, context)};
-	int64		moved_us = mgrepl_now_us();
+	Progress	progress = {.moved_us = mgrepl_now_us()};
 	uint64		received;
 
 	while ((received = pg_atomic_read_u64(&ahead->open_bytes)) != 0)
 	{
-		uint64		end;
+		MgPieceHeader piece;
 
 		pg_read_barrier();
-		require_out_of_the_way(which);
-		end = next_piece_end(which, so_far.events, so_far.header.events_len, received);
-		if (end != 0)
-		{
-			so_far.header.events_len = end;
-			PushActiveSnapshot(GetTransactionSnapshot());
-			mgrepl_applying_watch(CHECK_MS);
-			mgrepl_applying_piece(&so_far);
-			mgrepl_applying_unwatch();
-			PopActiveSnapshot();
-			InvalidateCatalogSnapshot();	/* or CREATE INDEX CONCURRENTLY would wait for it */
-			moved_us = mgrepl_now_us();
-		}
-		else if (mgrepl_now_us() - moved_us >= IDLE_US)
+		require_out_of_the_way(which, &progress);
+		piece = next_piece(which, so_far.events, so_far.header.events_len, received);
+		if (piece.len != 0)
+			apply_piece(&so_far, piece, &progress);
+		else if (mgrepl_now_us() - progress.moved_us >= IDLE_US + progress.statements_us)
 			abandon("it has made no progress for 30 seconds");
 		else
 			mgrepl_applying_wait(CHECK_MS);

@@ -2,7 +2,8 @@
  * bgworkers/pieces.h - applies the pieces of an open draft while they arrive (decision 0170).
  *
  * The draft's transaction is still running on its origin, and can be rolled back.  Nobody may wait
- * or fail because of it here, so this work ends with an error whenever it is in the way.
+ * or fail because of its rows, so this work ends with an error whenever it is in the way.  A
+ * statement is finished first, because it blocks the same sessions as on one server.
  */
 #ifndef MGREPL_BGWORKERS_PIECES_H
 #define MGREPL_BGWORKERS_PIECES_H

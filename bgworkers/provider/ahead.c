@@ -377,9 +377,10 @@ static mg_trial_vote
 progress_of(const Draft *d, MgAhead *ahead)
 {
 	int			procno = *(volatile int *) &ahead->procno;
+	bool		has_begun = pg_atomic_read_u32(&ahead->is_early) != 0 ||
+		pg_atomic_read_u64(&ahead->base) != 0;
 
-	if (pg_atomic_read_u64(&ahead->base) == 0 || procno < 0 ||
-		mgrepl_proc(procno)->waitStatus == PROC_WAIT_STATUS_WAITING)
+	if (!has_begun || procno < 0 || mgrepl_proc(procno)->waitStatus == PROC_WAIT_STATUS_WAITING)
 		return waiting_vote;
 
 	/* Damage can make the work endless, so the origin waits only if it needs this node's vote. */

@@ -847,7 +847,7 @@ apply_truncate_event(const mg_event *event, MgApplyPoint *at)
 	mgrepl_table_close(ref->table->open);
 	LockRelationOid(relid, AccessExclusiveLock);
 	mgrepl_ddl_empty_files(relid);
-	ref->table->refilled_in = mgrepl_trx.segments + 1;
+	ref->table->refilled_in = mgrepl_trx.stretch;
 	ref->table->is_rewritten = was_emptied(ref->table, relid);
 	ref->emptied = relid;
 }
@@ -1081,6 +1081,14 @@ apply_segment(uint64 start, MgApplyPoint *at)
 	return at->segment_end;
 }
 
+/* The origin adds these messages when it cuts its events into pieces. */
+static bool
+only_divides_pieces(const mg_event *event)
+{
+	return event->type == MG_EVENT_MESSAGE && event->len > 0 &&
+		(event->body[0] == MG_MESSAGE_PIECE || event->body[0] == MG_MESSAGE_CHAINS);
+}
+
 static void
 apply_events(MgApplyPoint *at, uint64 offset)
 {
@@ -1101,6 +1109,8 @@ apply_events(MgApplyPoint *at, uint64 offset)
 		next = offset;
 		if (!mg_writeset_next_event(at->ws, &next, &event))
 			break;
+		if (!only_divides_pieces(&event))
+			mgrepl_trx.stretch++;
 		if (event.type == MG_EVENT_RELATION)
 			continue;
 		at->type = event.type;
@@ -1172,6 +1182,7 @@ apply_new_events(MgApplyPoint *at)
 	if (pieces.end == 0)
 	{
 		mgrepl_trx.n_refs = 0;
+		mgrepl_trx.stretch++;
 		mgrepl_value_forget_named();
 	}
 	if (at->seqno != MG_AHEAD_SEQNO)
@@ -1184,7 +1195,8 @@ apply_new_events(MgApplyPoint *at)
 
 	if (pieces.end != 0 && !at->is_piece)
 	{
-		compare_keys_of_pieces(at);
+		if ((at->ws->header.flags & MG_WS_STATEMENT) == 0)
+			compare_keys_of_pieces(at);
 		mgrepl_lock_postponed(at);
 	}
 	if (mg_writeset_event_format(at->ws) == MG_EVENT_FORMAT_1_0)

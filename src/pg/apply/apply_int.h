@@ -110,7 +110,7 @@ typedef struct MgTable
 	int			n_evaluated;
 	MgEvaluated *evaluated;		/* of its indexes, in their order */
 
-	uint64		refilled_in;	/* segment (MgApplyTransaction) that brings all its rows anew, */
+	uint64		refilled_in;	/* the "stretch" of MgApplyTransaction that brings all its rows anew, */
 	bool		is_rewritten;	/* and whether logical decoding must skip those rows */
 	uint64		opened_in;		/* `open` is good in the transaction with this serial number only */
 	struct MgOpenTable *open;
@@ -237,6 +237,7 @@ typedef struct MgApplyTransaction
 	MgOpenTable *open;
 	uint64		openings;		/* of tables, counts up */
 	uint64		segments;		/* counts up */
+	uint64		stretch;		/* counts the barriers, except those that only divide pieces */
 	MgTableRef *refs;
 	int			n_refs;
 	int			refs_cap;

@@ -315,7 +315,6 @@ mgrepl_apply_legacy(MgApplyPoint *at)
 	uint64		offset = 0;
 	mg_event	event;
 
-	/* Segment 0 would match every table's refilled_in, and rows would be inserted frozen. */
 	mgrepl_trx.segments++;
 	while (mg_writeset_next_event(at->ws, &offset, &event))
 	{

@@ -38,7 +38,7 @@ options_for(const MgOpenTable *t)
 {
 	int			options = 0;
 
-	if (t->table->refilled_in != mgrepl_trx.segments)
+	if (t->table->refilled_in != mgrepl_trx.stretch)
 		return 0;
 	if (t->rel->rd_createSubid == InvalidSubTransactionId ||
 		(t->rel->rd_rel->relkind == RELKIND_MATVIEW && t->table->is_rewritten))
@@ -54,7 +54,7 @@ finish_row(MgOpenTable *t, TupleTableSlot *row, const MgApplyPoint *at)
 	mgrepl_index_row(t, row, NULL, NULL, at);
 
 	/* The origin has locked no referenced row for these.  A session that deletes one looks into this table, and waits for its lock. */
-	if (t->table->refilled_in != mgrepl_trx.segments || !t->table->is_rewritten)
+	if (t->table->refilled_in != mgrepl_trx.stretch || !t->table->is_rewritten)
 		mgrepl_lock_referenced_when_due(t, row, NULL, at);
 }
 

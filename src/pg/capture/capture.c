@@ -146,12 +146,12 @@ mgrepl_capture_subxact(SubXactEvent event, SubTransactionId my, SubTransactionId
 void
 mgrepl_capture_reset(void)
 {
+	mgrepl_stream_reset();
 	if (!mgrepl_open.open)
 	{
 		mgrepl_relation_sweep();	/* SERIALIZABLE readers use descriptions, too */
 		return;
 	}
-	mgrepl_stream_reset();
 	if (mgrepl_open.file > 0)
 		FileClose(mgrepl_open.file);
 	if (mgrepl_open.file_owner > 0)
@@ -174,6 +174,9 @@ mgrepl_capture_statement(const char *sql)
 	mgrepl_capture_prepare();
 	mg_buf_reset(&body);
 	blanks = mgrepl_ddl_encode(&body, sql);
+	mgrepl_stream_note_ddl();
+	if (blanks != NIL)
+		mgrepl_stream_halt();	/* the event can still change */
 	mgrepl_open_begin_event();
 	mgrepl_open_put_body(&body);
 	mgrepl_open_end_event(MG_EVENT_STATEMENT, 0, MG_LOCAL_BARRIER, NULL, NULL);
@@ -859,6 +862,7 @@ mgrepl_capture_contents_begin(Relation rel)
 
 	if (rel->rd_createSubid == InvalidSubTransactionId && rel->rd_rel->relkind != RELKIND_MATVIEW)
 		mgrepl_unsent_note();	/* appliers lock more to replace its contents */
+	mgrepl_stream_note_ddl();
 	mg_buf_reset(&body);
 	mg_buf_put_u32(&body, info->number);
 	mgrepl_open_begin_event();

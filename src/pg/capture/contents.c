@@ -25,6 +25,7 @@
 #include "core/buf.h"
 #include "pg/capture/capture.h"
 #include "pg/capture/contents.h"
+#include "pg/capture/stream.h"
 #include "pg/util/compat.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/capture_event.h"
@@ -133,6 +134,7 @@ capture_rows(Relation rel, Snapshot snapshot, CommandId since, bool gone)
 		if (!gone)
 			require_room(rel, slot);
 		mgrepl_capture_untold(rel, slot, gone);
+		mgrepl_stream_advance_contents();
 		MemoryContextSwitchTo(caller);
 		MemoryContextReset(row_context);
 	}

@@ -398,17 +398,47 @@ mgrepl_emit_free(MgEmitPlan *plan)
 
 /* ---- events that other nodes may apply before COMMIT ---- */
 
+/* An allow-list of the messages that accompany a statement, and do not depend on a seqno. */
+static bool
+belongs_to_statement(uint8 kind)
+{
+	switch (kind)
+	{
+		case MG_MESSAGE_ABOUT_INDEX:
+		case MG_MESSAGE_BUILT_ON:
+		case MG_MESSAGE_DEFINITIONS:
+		case MG_MESSAGE_FROZEN:
+		case MG_MESSAGE_GRANTORS:
+		case MG_MESSAGE_REFERENCES:
+		case MG_MESSAGE_REFILLED:
+		case MG_MESSAGE_RELATION_OIDS:
+		case MG_MESSAGE_RESULT:
+		case MG_MESSAGE_TYPE_OIDS:
+			return true;
+		default:
+			return false;
+	}
+}
+
 /*
- * An allow-list.  Applying must run no code that needs a trial, and must not depend on whether the
- * transaction will be prepared.  Each search by content could scan its table once for each piece.
+ * An allow-list.  Applying must not depend on whether the transaction will be prepared, and rows
+ * must run no code that needs a trial.  Each search by content could scan its table once for each
+ * piece.  An applier remembers referencing rows by their addresses (pg/apply/postponed.c), which
+ * DDL could invalidate.
  */
 static bool
-can_go_early(const MgRecord *record)
+can_go_early(const MgRecord *record, bool *has_references)
 {
 	const MgAnnounced *table = record->table != 0 ? &mgrepl_open.tables[record->table - 1] : NULL;
 
 	if (record->type == MG_EVENT_NOTIFY)
 		return true;
+	if (record->type == MG_EVENT_MESSAGE)
+		return belongs_to_statement(record->event[MG_EVENT_HEADER_BYTES]);
+	if (record->type == MG_EVENT_STATEMENT || record->type == MG_EVENT_TRUNCATE)
+		return !*has_references;
+	if (is_row(record->type))
+		*has_references |= table->info.has_references;
 	if (record->type == MG_EVENT_RELATION)
 		return table->info.plain && table->info.extensions == NIL && !table->is_late;
 	if (record->type == MG_EVENT_UPDATE &&
@@ -418,14 +448,14 @@ can_go_early(const MgRecord *record)
 }
 
 bool
-mgrepl_emit_can_go_early(const MgPosition *from, const MgPosition *to)
+mgrepl_emit_can_go_early(const MgPosition *from, const MgPosition *to, bool *has_references)
 {
 	MgWindow	window = {0};
 	MgRecord	record;
 	bool		can = true;
 
 	for (uint64 offset = from->bytes; can && next_record(&window, &offset, to->bytes, &record);)
-		can = can_go_early(&record);
+		can = can_go_early(&record, has_references);
 	free_window(&window);
 	return can;
 }

@@ -28,8 +28,12 @@ extern MgEmitPlan mgrepl_emit_plan(const MgPosition *from, const MgPosition *to)
 extern void mgrepl_emit_events(MgSink *sink, MgEmitPlan *plan);
 extern void mgrepl_emit_free(MgEmitPlan *plan);
 
-/* Returns true if other nodes may apply this range before COMMIT.  Earlier ranges must qualify. */
-extern bool mgrepl_emit_can_go_early(const MgPosition *from, const MgPosition *to);
+/*
+ * Returns true if other nodes may apply this range before COMMIT.  Earlier ranges must qualify.
+ * *has_references says whether those have a row of a table with a foreign key, and is updated.
+ */
+extern bool mgrepl_emit_can_go_early(const MgPosition *from, const MgPosition *to,
+									 bool *has_references);
 
 /* Checks the deferrable unique constraints whose triggers have not fired.  Raises their errors. */
 extern void mgrepl_capture_check_unchecked(void);

@@ -154,6 +154,7 @@ mgrepl_plain_describe(MgRelInfo *info, Relation rel)
 		for (int k = 0; k < info->evaluated[i].n_expressions; k++)
 			check_type(info, info->evaluated[i].types[k]);
 	}
+	info->has_references = RelationGetFKeyList(rel) != NIL;
 
 	/* A catalog lookup can invalidate the relcache's list. */
 	foreach(cell, (List *) copyObjectImpl(RelationGetFKeyList(rel)))

@@ -19,6 +19,7 @@
 #include "pg/node/slot.h"
 #include "pg/node/upgrade.h"
 #include "pg/util/compat.h"
+#include "pg/writeset/cost.h"
 #include "pg/writeset/piece.h"
 
 #define PIECE_BYTES		(256 * 1024)
@@ -29,7 +30,7 @@
 typedef struct Piece
 {
 	MgPosition	end;
-	uint64		base;			/* the last seqno that its transaction can have seen by then */
+	MgPieceHeader header;		/* without the length */
 } Piece;
 
 /* The memory is in mgrepl_writeset_cxt. */
@@ -41,7 +42,15 @@ static struct
 	bool		is_halted;		/* no further piece will be written */
 	bool		has_file;		/* whether this transaction has created the stream's file */
 	MgSink		written;		/* the state of that file after the last piece */
+	bool		has_references; /* a piece has a row of a table with a foreign key */
 }			stream;
+
+/* The replicated statement that is running */
+static struct
+{
+	bool		is_running;
+	uint64		scanned_bytes;
+}			statement;
 
 static const MgPosition beginning = {0};
 
@@ -104,8 +113,10 @@ static void
 put_piece(MgSink *sink, const MgPosition *from, const Piece *piece)
 {
 	MgEmitPlan	plan = mgrepl_emit_plan(from, &piece->end);
+	MgPieceHeader header = piece->header;
 
-	put_piece_header(sink, (MgPieceHeader) {.base = piece->base,.len = plan.count.bytes});
+	header.len = plan.count.bytes;
+	put_piece_header(sink, header);
 	mgrepl_emit_events(sink, &plan);
 	mgrepl_emit_free(&plan);
 }
@@ -138,7 +149,14 @@ static void
 append_piece(const MgPosition *end)
 {
 	MgSlot	   *slot = mgrepl_my_slot();
-	Piece		piece = {.end = *end,.base = mgrepl_order_visible()};
+	Piece		piece = {
+		.end = *end,
+		.header = {
+			.base = mgrepl_order_visible(),
+			.has_statement = end->n_statements > start_of_piece(stream.n_pieces)->n_statements,
+			.work_ms = mgrepl_cost_limit()
+		}
+	};
 	MgSink		sink = stream.written;
 	char		path[MAXPGPATH];
 
@@ -193,22 +211,42 @@ choose_end(void)
 	return end;
 }
 
-void
-mgrepl_stream_advance(void)
+/* Writes the events up to "end" as a piece, or else halts the stream. */
+static void
+send_until(const MgPosition *end)
 {
-	const MgPosition *from = start_of_piece(stream.n_pieces);
-	uint64		due = from->bytes + piece_bytes() * (stream.n_pieces == 0 ? FIRST_PIECE_TIMES : 1);
+	if (mgrepl_upgrade_is_complete() &&
+		mgrepl_emit_can_go_early(start_of_piece(stream.n_pieces), end, &stream.has_references))
+		append_piece(end);
+	else
+		stream.is_halted = true;
+}
+
+static void
+send_rows_if_due(void)
+{
+	uint64		due = start_of_piece(stream.n_pieces)->bytes +
+		piece_bytes() * (stream.n_pieces == 0 ? FIRST_PIECE_TIMES : 1);
 	const MgPosition *end;
 
 	if (likely(mgrepl_open.at.bytes < due) || stream.is_halted)
 		return;
 	end = choose_end();
-	if (end->bytes < due)
-		return;
-	if (mgrepl_upgrade_is_complete() && mgrepl_emit_can_go_early(from, end))
-		append_piece(end);
-	else
-		stream.is_halted = true;
+	if (end->bytes >= due)
+		send_until(end);
+}
+
+void
+mgrepl_stream_advance(void)
+{
+	if (!statement.is_running)
+		send_rows_if_due();
+}
+
+void
+mgrepl_stream_halt(void)
+{
+	stream.is_halted = true;
 }
 
 void
@@ -219,6 +257,70 @@ mgrepl_stream_cut_back(const MgPosition *to)
 	withdraw_file();
 	stream.n_pieces = 0;
 	stream.is_halted = true;	/* each attempt leaves dead rows on the other nodes */
+}
+
+/* ---- statements ---- */
+
+bool
+mgrepl_stream_enter_statement(bool may_go_early)
+{
+	bool		is_nested = statement.is_running;
+
+	if (is_nested || !may_go_early)
+		mgrepl_stream_halt();
+	statement.is_running = true;
+	statement.scanned_bytes = 0;
+	return is_nested;
+}
+
+void
+mgrepl_stream_leave_statement(bool is_nested)
+{
+	statement.is_running = is_nested;
+}
+
+void
+mgrepl_stream_note_ddl(void)
+{
+	if (!statement.is_running)
+		mgrepl_stream_halt();
+}
+
+void
+mgrepl_stream_advance_contents(void)
+{
+	if (statement.is_running)
+		send_rows_if_due();
+}
+
+static uint32
+unsent_statements(void)
+{
+	if (stream.is_halted)
+		return 0;
+	return mgrepl_open.at.n_statements - start_of_piece(stream.n_pieces)->n_statements;
+}
+
+bool
+mgrepl_stream_has_unsent_statement(void)
+{
+	return unsent_statements() > 0;
+}
+
+void
+mgrepl_stream_advance_statement(uint64 scanned_bytes)
+{
+	statement.scanned_bytes += scanned_bytes;
+	if (statement.is_running && mgrepl_stream_has_unsent_statement() &&
+		statement.scanned_bytes >= piece_bytes() * FIRST_PIECE_TIMES)
+		send_until(&mgrepl_open.at);
+}
+
+void
+mgrepl_stream_advance_statements(uint32 at_least)
+{
+	if (!statement.is_running && unsent_statements() >= at_least)
+		send_until(&mgrepl_open.at);
 }
 
 /* ---- its end ---- */

@@ -45,6 +45,7 @@
 
 #include "pg/capture/capture.h"
 #include "pg/capture/install.h"
+#include "pg/capture/stream.h"
 #include "pg/catalog/ddl_differ.h"
 #include "pg/catalog/ddl_local.h"
 #include "pg/catalog/ddl_reach.h"
@@ -58,6 +59,7 @@
 #include "pg/ddl/concurrent/steps.h"
 #include "pg/ddl/constants.h"
 #include "pg/ddl/contents.h"
+#include "pg/ddl/early.h"
 #include "pg/ddl/events.h"
 #include "pg/ddl/plan/added.h"
 #include "pg/ddl/plan/create_database.h"
@@ -860,10 +862,12 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 	MgTypeOids	outer_oids = mgrepl_type_oids_save();
 	List	   *altered = NIL;
 	List	   *emptied = IsA(parsetree, TruncateStmt) ? mgrepl_ddl_truncated((TruncateStmt *) parsetree) : NIL;
+	bool		is_nested;
 
 	if (fires)
 		part.context = PROCESS_UTILITY_SUBCOMMAND;
 	mgrepl_custom_settings_begin();
+	is_nested = mgrepl_stream_enter_statement(mgrepl_ddl_may_go_early(call, planned));
 	PG_TRY();
 	{
 		const DdlPlan *plan = planned;
@@ -873,6 +877,8 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 		{
 			EventTriggerDDLCommandStart(parsetree);
 			plan = plan_behind_triggers(parsetree, planned);
+			if (!mgrepl_ddl_may_go_early(call, plan))
+				mgrepl_stream_halt();
 		}
 		if (!runs_code_only_here(parsetree))
 			mgrepl_custom_settings_watch(); /* after the event triggers, which also fire only here */
@@ -959,6 +965,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 	}
 	PG_FINALLY();
 	{
+		mgrepl_stream_leave_statement(is_nested);
 		mgrepl_custom_settings_end();
 		mgrepl_type_oids_restore(outer_oids);
 		mgrepl_digest_end(touched);

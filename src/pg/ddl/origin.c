@@ -49,6 +49,7 @@
 #include "pg/ddl/call.h"
 #include "pg/ddl/concurrent/detach.h"
 #include "pg/ddl/concurrent/steps.h"
+#include "pg/ddl/early.h"
 #include "pg/ddl/extension.h"
 #include "pg/ddl/lock.h"
 #include "pg/ddl/look_ahead.h"
@@ -1010,6 +1011,7 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 		mgrepl_ddl_require_extension(CreateCommandName(parsetree));
 	if (mgrepl_in_database())
 		mgrepl_ddl_require_no_temporary(parsetree);
+	mgrepl_ddl_early_note_end();
 	if (plan->queues)
 		mgrepl_ddl_look_ahead(call);
 	if (one.step)

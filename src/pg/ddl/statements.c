@@ -68,6 +68,7 @@ static const DdlStatementType statement_types[] = {
 		.plan = mgrepl_ddl_plan_reindex,
 		.wait = mgrepl_ddl_wait_reindex,
 		.before = mgrepl_ddl_before_reindex,
+		.goes_early = true,
 	},
 
 	/* These concern the server, not the database */
@@ -156,6 +157,7 @@ static const DdlStatementType statement_types[] = {
 		.wait = mgrepl_ddl_wait_create_table,
 		.inspect_if_replicated = true,
 		.before = mgrepl_ddl_before_create_table,
+		.goes_early = true,
 	},
 	[T_CreateTableAsStmt] = {
 		.what = DDL_REPLICATED,
@@ -164,6 +166,7 @@ static const DdlStatementType statement_types[] = {
 		.if_not_exists = offsetof(CreateTableAsStmt, if_not_exists),
 		.runs_query = true,
 		.before = mgrepl_ddl_before_create_table_as,
+		.goes_early = true,
 	},
 	[T_AlterTableStmt] = {
 		.what = DDL_REPLICATED,
@@ -173,12 +176,14 @@ static const DdlStatementType statement_types[] = {
 		.inspect_if_replicated = true,
 		.before = mgrepl_ddl_before_alter_table,
 		.adds_constraints = true,
+		.goes_early = true,
 	},
 	[T_TruncateStmt] = {
 		.what = DDL_REPLICATED,
 		.plan = mgrepl_ddl_plan_truncate,
 		.wait = mgrepl_ddl_wait_truncate,
 		.before = mgrepl_ddl_before_truncate,
+		.goes_early = true,
 	},
 	[T_IndexStmt] = {
 		.what = DDL_REPLICATED,
@@ -188,12 +193,14 @@ static const DdlStatementType statement_types[] = {
 		.if_not_exists = offsetof(IndexStmt, if_not_exists),
 		.wait = mgrepl_ddl_wait_create_index,
 		.before = mgrepl_ddl_before_create_index,
+		.goes_early = true,
 	},
 	[T_CreateTrigStmt] = {
 		.what = DDL_REPLICATED,
 		.plan = mgrepl_ddl_plan_create_trigger,
 		.relation = offsetof(CreateTrigStmt, relation),
 		.lock = ShareRowExclusiveLock,
+		.goes_early = true,
 	},
 	[T_CreateStatsStmt] = {
 		.what = DDL_REPLICATED,
@@ -242,6 +249,7 @@ static const DdlStatementType statement_types[] = {
 		.plan = mgrepl_ddl_plan_refresh,
 		.wait = mgrepl_ddl_wait_refresh,
 		.runs_query = true,
+		.goes_early = true,
 	},
 	[T_CreateSeqStmt] = {
 		.what = DDL_REPLICATED,
@@ -249,11 +257,13 @@ static const DdlStatementType statement_types[] = {
 		.plan = mgrepl_ddl_plan_create_sequence,
 		.wide = true,
 		.if_not_exists = offsetof(CreateSeqStmt, if_not_exists),
+		.goes_early = true,
 	},
 	[T_AlterSeqStmt] = {
 		.what = DDL_REPLICATED,
 		.plan = mgrepl_ddl_plan_alter_sequence,
 		.wait = mgrepl_ddl_wait_alter_sequence,
+		.goes_early = true,
 	},
 
 	/* Any kind of object */
@@ -264,6 +274,7 @@ static const DdlStatementType statement_types[] = {
 		.object_type = offsetof(DropStmt, removeType),
 		.wait = mgrepl_ddl_wait_drop,
 		.before = mgrepl_ddl_before_drop,
+		.goes_early = true,
 	},
 	[T_RenameStmt] = {
 		.what = DDL_REPLICATED,
@@ -305,6 +316,7 @@ static const DdlStatementType statement_types[] = {
 		.object_type = offsetof(CommentStmt, objtype),
 		.wait = mgrepl_ddl_wait_comment,
 		.before = mgrepl_ddl_before_comment,
+		.goes_early = true,
 	},
 	[T_SecLabelStmt] = {
 		.what = DDL_REPLICATED,

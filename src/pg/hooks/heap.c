@@ -22,6 +22,7 @@
 #include "pg/capture/stream.h"
 #include "pg/capture/unsent_locks.h"
 #include "pg/capture/written.h"
+#include "pg/ddl/early.h"
 #include "pg/ddl/reconcile/old_rows.h"
 #include "pg/hooks/heap.h"
 #include "pg/lock/cluster_locks.h"
@@ -35,6 +36,7 @@
 #include "pg/submit/takeover.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/cost.h"
+#include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/write_counts.h"
 
 /* Without cluster-wide locks, other nodes' sessions would keep running into the rows. */
@@ -195,11 +197,21 @@ lock_row(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTableSlot *row, 
 	return result;
 }
 
+static TableScanDesc
+begin_scan(Relation rel, Snapshot snapshot, int n_keys, struct ScanKeyData *keys,
+		   ParallelTableScanDesc parallel, uint32 flags)
+{
+	if (unlikely(mgrepl_ddl_inside.everywhere))
+		mgrepl_ddl_early_note_scan(rel);
+	return mgrepl_heap.scan_begin(rel, snapshot, n_keys, keys, parallel, flags);
+}
+
 void
 mgrepl_heap_hooks_install(void)
 {
 	TableAmRoutine ours = *GetHeapamTableAmRoutine();
 
+	ours.scan_begin = begin_scan;
 	ours.tuple_insert = insert_row;
 	ours.multi_insert = insert_rows;
 	ours.tuple_insert_speculative = insert_speculative;

@@ -2,7 +2,8 @@
  * pg/patch/heap_callbacks.h - replaces callbacks of the heap access method.
  *
  * PostgreSQL has no hook for the rows that an index build reads or that a table rewrite inserts,
- * and none that runs before every change or lock of a row (pg/lock/row_locks.h).
+ * none for the start of their scans (pg/ddl/early.h), and none that runs before every change or
+ * lock of a row (pg/lock/row_locks.h).
  * It recognizes heap tables by the address of their TableAmRoutine, so mgrepl overwrites that
  * constant structure in place.
  *

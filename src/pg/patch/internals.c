@@ -318,6 +318,7 @@ mgrepl_internals_check_at_shmem_startup(void)
 	for (int i = 0; i < fmgr_nbuiltins; i++)
 		if (builtins_ours[i] != NULL && fmgr_builtins[i].func != builtins_ours[i])
 			report_builtin_conflict(&fmgr_builtins[i], fmgr_builtins[i].func);
+	check_heap_callback("scan_begin", heap->scan_begin, heap_ours.scan_begin);
 	check_heap_callback("tuple_insert", heap->tuple_insert, heap_ours.tuple_insert);
 	check_heap_callback("multi_insert", heap->multi_insert, heap_ours.multi_insert);
 	check_heap_callback("tuple_insert_speculative", heap->tuple_insert_speculative,

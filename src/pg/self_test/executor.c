@@ -81,6 +81,7 @@ mgrepl_probe_heap_callbacks(void)
 		size_t		offset;
 		const char *sql;
 	}			cases[] = {
+		CALLBACK(scan_begin, "SELECT b FROM t"),
 		CALLBACK(tuple_insert, "INSERT INTO t VALUES (4)"),
 		CALLBACK(multi_insert, COPY_SQL),
 		CALLBACK(tuple_insert_speculative, UPSERT_SQL),

@@ -76,6 +76,7 @@ typedef struct MgRelInfo
 	MgTableTraits storing;		/* of an INSERT or UPDATE */
 	MgTableTraits deleting;
 	bool		plain;
+	bool		has_references; /* it has a foreign key */
 
 	/*
 	 * OIDs of what an index or a foreign key calls that is written in a language, not in C.

@@ -49,6 +49,7 @@ typedef struct DdlStatementType
 	bool		inspect_if_replicated;	/* the objects that it creates are checked afterwards */
 	bool		inspect_if_local;	/* the same, if it turns out to be local */
 	bool		about_roles;	/* replicated from any database of the server */
+	bool		goes_early;		/* other nodes may start it before COMMIT (pg/ddl/early.h) */
 	bool		about_settings; /* allowed in every state of the node */
 
 	/* On an applier (pg/ddl/run.c) */
