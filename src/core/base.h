@@ -125,7 +125,7 @@ typedef struct mg_long_memory
 extern mg_long_memory mg_long;
 
 #define MG_LIMITS_DRAFT_BYTES	(2u * 1024u * 1024u)	/* larger writesets are sent as drafts */
-#define MG_LONG_BYTES	(16u * 1024u * 1024u)	/* larger blocks are long */
+#define MG_LONG_BYTES	(8u * 1024u * 1024u)	/* larger blocks are long */
 
 #define MG_UUID_TEXT_BYTES 37	/* with the 0 */
 extern void mg_uuid_format(const mg_uuid *uuid, char text[MG_UUID_TEXT_BYTES]);

@@ -3,7 +3,8 @@
  *
  * A cell holds the number of its notices and the sum of their fingerprints in one word.  A cell
  * with a single notice thus names its key.  Tables have cells of their own, because a wrong answer
- * for a table would concern each row of a batch.
+ * for a table would concern each row of a batch.  The totals spare a batch without rivals a cache
+ * miss for each row.
  */
 #include "core/lock/notice_filter.h"
 
@@ -23,6 +24,7 @@ struct mg_notice_filter
 {
 	_Atomic uint32_t generation;
 	uint32_t	n_cells;		/* for rows; they follow those for tables */
+	filter_cell totals;			/* "sum" only counts the notices */
 	filter_cell cells[];
 };
 
@@ -68,6 +70,8 @@ mg_notice_filter_reset(mg_notice_filter *filter)
 			c->after = 0;
 			c->sum = 0;
 		}
+	filter->totals.after = 0;
+	filter->totals.sum = 0;
 }
 
 void
@@ -77,12 +81,18 @@ mg_notice_filter_apply(mg_notice_filter *filter, const mg_lock_op *op)
 	filter_cell *cell = &filter->cells[position_of(filter, op->kind == MG_LOCK_BATCH, hash)];
 
 	if (op->type == MG_LOCK_NOTICE)
+	{
+		filter->totals.sum++;
 		cell->sum += summand_of(hash);
+	}
 	else
 	{
 		MG_ASSERT(op->type == MG_LOCK_NOTICE_END);
 		cell->after = mg_max_seqno(cell->after, op->value);
 		cell->sum -= summand_of(hash);
+		filter->totals.after = mg_max_seqno(filter->totals.after, op->value);
+		MG_ASSERT(filter->totals.sum > 0);
+		filter->totals.sum--;
 	}
 }
 
@@ -101,8 +111,11 @@ bool
 mg_notice_filter_allows(const mg_notice_filter *filter, uint64_t table, uint64_t key,
 						mg_seqno *after)
 {
-	bool		has_no_rival = is_clear(filter, true, table, after);
+	bool		has_no_rival;
 
+	if (filter->totals.sum == 0 && filter->totals.after <= *after)
+		return true;
+	has_no_rival = is_clear(filter, true, table, after);
 	return is_clear(filter, false, key, after) && has_no_rival;
 }
 

@@ -30,7 +30,8 @@ extern void mg_notice_filter_apply(mg_notice_filter *filter, const mg_lock_op *o
 
 /*
  * Returns false if there may be a notice of this row, or of a batch in its table.  In any case,
- * raises *after to a seqno that covers the notices of both that have ended.
+ * raises *after to a seqno that covers the notices of both that have ended.  It is fastest if
+ * *after is high already.
  */
 extern bool mg_notice_filter_allows(const mg_notice_filter *filter, uint64_t table, uint64_t key,
 									mg_seqno *after);

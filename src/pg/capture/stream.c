@@ -20,6 +20,7 @@
 #include "pg/node/upgrade.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/cost.h"
+#include "pg/writeset/footprint.h"
 #include "pg/writeset/piece.h"
 
 #define PIECE_BYTES		(256 * 1024)
@@ -170,6 +171,7 @@ append_piece(const MgPosition *end)
 	mgrepl_stream_path(path, sizeof(path), MgMyProcno());
 	if (stream.n_pieces == 0)
 	{
+		mgrepl_footprint_omit();	/* it would be the first event */
 		stream.has_file = true;
 		mgrepl_sink_create(&sink, path);
 		put_leader(&sink);

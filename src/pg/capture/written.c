@@ -190,13 +190,19 @@ is_watched(Relation rel)
 	return (!mgrepl_is_applier || mgrepl_statement_is_writing()) && replaces_trigger(rel);
 }
 
+static void
+raise_missing_row(Relation rel)
+{
+	elog(ERROR, "could not fetch a written row of table \"%s\"", RelationGetRelationName(rel));
+}
+
 static TupleTableSlot *
 fetch_version(Relation rel, ItemPointerData address)
 {
 	TupleTableSlot *row = table_slot_create(rel, NULL);
 
 	if (!table_tuple_fetch_row_version(rel, &address, SnapshotAny, row))
-		elog(ERROR, "could not fetch a written row of table \"%s\"", RelationGetRelationName(rel));
+		raise_missing_row(rel);
 	return row;
 }
 
@@ -252,16 +258,17 @@ mgrepl_written_inserted(Relation rel, TupleTableSlot **rows, int n)
 }
 
 void
-mgrepl_written_replaced(Relation rel, ItemPointerData old, TupleTableSlot *new)
+mgrepl_written_replaced(MgOldRow *old, TupleTableSlot *new)
 {
 	MemoryContext caller;
 	TupleTableSlot *old_row;
 
-	if (!is_watched(rel))
+	if (!is_watched(old->rel))
 		return;
+	old_row = mgrepl_old_row_fetch(old);
+	if (old_row == NULL)
+		raise_missing_row(old->rel);
 	caller = enter_row_context();
-	old_row = fetch_version(rel, old);
-	note_written(rel, old_row, new);
-	ExecDropSingleTupleTableSlot(old_row);
+	note_written(old->rel, old_row, new);
 	MemoryContextDelete(MemoryContextSwitchTo(caller));
 }

@@ -19,12 +19,14 @@
 #include "nodes/parsenodes.h"
 #include "utils/relcache.h"
 
+#include "pg/util/old_row.h"
+
 /*
  * Call these from the heap's callbacks, after a successful write.  The slots must have their new
  * addresses.  "new" is NULL for a deletion.  They can run index expressions, and raise errors.
  */
 extern void mgrepl_written_inserted(Relation rel, TupleTableSlot **rows, int n);
-extern void mgrepl_written_replaced(Relation rel, ItemPointerData old, TupleTableSlot *new);
+extern void mgrepl_written_replaced(MgOldRow *old, TupleTableSlot *new);
 
 /* The capture trigger */
 extern PGDLLEXPORT Datum mgrepl_capture_row(PG_FUNCTION_ARGS);

@@ -110,47 +110,53 @@ complete_speculative(Relation rel, TupleTableSlot *row, uint32 token, bool succe
 	mgrepl_row_locks_after_conflict(row);
 }
 
+/* The last steps of an update or a deletion.  Returns "result". */
+static TM_Result
+finish_change(MgOldRow *old, TupleTableSlot *new, TM_Result result)
+{
+	if (result == TM_Ok)
+	{
+		mgrepl_written_replaced(old, new);
+		stream_rows();
+	}
+	mgrepl_old_row_release(old);
+	return result;
+}
+
 static TM_Result
 update_row(Relation rel, ItemPointer tid, TupleTableSlot *row, MG_UPDATE_PARAMETERS,
 		   LockTupleMode *mode, MgUpdateIndexes *indexes)
 {
-	ItemPointerData old = *tid; /* "tid" can point into the slot */
+	MgOldRow	old = mgrepl_old_row_at(rel, *tid); /* "tid" can point into the slot */
 	MgRowLocks	locks;
 	TM_Result	result;
 
 	mgrepl_cost_note_rows(rel, 1);
 	mgrepl_short_rows_complete(rel, row);
-	mgrepl_row_locks_before_change(&locks, rel, tid, row);
+	mgrepl_row_locks_before_change(&locks, &old, row);
 	mgrepl_takeover_enter(rel);
 	result = mgrepl_heap.tuple_update(rel, tid, row, MG_UPDATE_ARGUMENTS, mode, indexes);
 	if (result == TM_Ok)
 		mgrepl_unsent_row_sent(rel, tid, *mode);
 	mgrepl_row_locks_after_write(&locks, result);
-	if (result != TM_Ok)
-		return result;
-	mgrepl_written_replaced(rel, old, row);
-	stream_rows();
-	return result;
+	return finish_change(&old, row, result);
 }
 
 static TM_Result
 delete_row(Relation rel, ItemPointer tid, MG_DELETE_PARAMETERS)
 {
+	MgOldRow	old = mgrepl_old_row_at(rel, *tid);
 	MgRowLocks	locks;
 	TM_Result	result;
 
 	mgrepl_cost_note_rows(rel, 1);
-	mgrepl_row_locks_before_change(&locks, rel, tid, NULL);
+	mgrepl_row_locks_before_change(&locks, &old, NULL);
 	mgrepl_takeover_enter(rel);
 	result = mgrepl_heap.tuple_delete(rel, tid, MG_DELETE_ARGUMENTS);
 	if (result == TM_Ok)
 		mgrepl_unsent_row_sent(rel, tid, LockTupleExclusive);
 	mgrepl_row_locks_after_write(&locks, result);
-	if (result != TM_Ok)
-		return result;
-	mgrepl_written_replaced(rel, *tid, NULL);
-	stream_rows();
-	return result;
+	return finish_change(&old, NULL, result);
 }
 
 /*

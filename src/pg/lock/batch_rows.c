@@ -198,10 +198,10 @@ passes_filter(const MgBatchRows *rows, int n, mg_seqno *after)
 static bool
 are_free(const MgBatchRows *rows)
 {
-	mg_seqno	after = 0;
+	mg_seqno	committed = mgrepl_order_committed();
+	mg_seqno	after = committed;
 
-	return passes_filter(rows, rows->n, &after) &&
-		(after == 0 || after <= mgrepl_order_committed());
+	return passes_filter(rows, rows->n, &after) && after == committed;
 }
 
 /* Returns with the mutex held.  The provider has taken the rows of all earlier transactions. */

@@ -208,6 +208,12 @@ next_of_batch(Ahead *ahead, PlanState *source)
 		lock_again(ahead);
 	if (ahead->next < ahead->n)
 		return ahead->rows[ahead->next++];
+	if (ahead->n > 0)
+	{
+		/* The later rows are not locked ahead, so they need not be searched among those. */
+		ahead->n = ahead->next = 0;
+		mgrepl_held_ahead_from(mgrepl_held_locks_mark());
+	}
 	return ahead->stage == AHEAD_AT_END ? NULL : ahead->next_row(source);
 }
 

@@ -328,15 +328,15 @@ mgrepl_row_locks_before_insert(MgRowLocks *work, Relation rel, TupleTableSlot **
 }
 
 void
-mgrepl_row_locks_before_change(MgRowLocks *work, Relation rel, ItemPointer tid,
-							   TupleTableSlot *new_row)
+mgrepl_row_locks_before_change(MgRowLocks *work, MgOldRow *old, TupleTableSlot *new_row)
 {
+	Relation	rel = old->rel;
 	TupleTableSlot *old_row;
 
 	if (!begin_work(work, rel))
 		return;
-	old_row = table_slot_create(rel, NULL);
-	if (table_tuple_fetch_row_version(rel, tid, SnapshotAny, old_row))
+	old_row = mgrepl_old_row_fetch(old);
+	if (old_row != NULL)
 		mgrepl_keys_to_lock(work->keys, rel, old_row, new_row, true, &work->list);
 	if (work->list.n > 0)
 	{
@@ -347,7 +347,6 @@ mgrepl_row_locks_before_change(MgRowLocks *work, Relation rel, ItemPointer tid,
 		if (work->referenced.n > 0 && is_busy_here(old_row))
 			work->referenced.n = 0;
 	}
-	ExecDropSingleTupleTableSlot(old_row);
 	hold_for_write(work, false);
 }
 

@@ -17,6 +17,7 @@
 #include "utils/relcache.h"
 
 #include "pg/capture/keys.h"
+#include "pg/util/old_row.h"
 
 /* The state of one call of the heap.  Its fields are private. */
 typedef struct MgRowLocks
@@ -36,7 +37,7 @@ typedef struct MgRowLocks
 /* Around a write to the heap (pg/hooks/heap.c).  "new_row" is NULL for a deletion. */
 extern void mgrepl_row_locks_before_insert(MgRowLocks *work, Relation rel, TupleTableSlot **rows,
 										   int n, bool is_speculative);
-extern void mgrepl_row_locks_before_change(MgRowLocks *work, Relation rel, ItemPointer tid,
+extern void mgrepl_row_locks_before_change(MgRowLocks *work, MgOldRow *old,
 										   TupleTableSlot *new_row);
 extern void mgrepl_row_locks_after_write(MgRowLocks *work, TM_Result result);
 

@@ -1,9 +1,9 @@
 /*
  * pg/lock/row_sort.c - see row_sort.h.
  *
- * The input has only the address of each row, so the key is fetched from the table.  A sorted tuple
- * consists of the input's columns, one number for the rank and the partition, the key and a serial
- * number.
+ * The input has only the address of each row, so the key is fetched from the table, unless the scan
+ * is still at that row.  A sorted tuple consists of the input's columns, one number for the rank and
+ * the partition, the key and a serial number.
  */
 #include "postgres.h"
 
@@ -40,6 +40,7 @@ struct MgRowSort
 {
 	EState	   *estate;
 	const MgOrderBy *order_by;	/* or NULL */
+	TupleTableSlot *scanned;	/* the current row of the input, if that is a scan; else NULL */
 	Target	   *targets;
 	int			n_targets;
 	int			last_target;
@@ -133,11 +134,15 @@ MgRowSort *
 mgrepl_row_sort_create(PlanState *consumer, const MgOrderBy *order_by)
 {
 	MgRowSort  *sort = palloc0(sizeof(MgRowSort));
+	PlanState  *source = outerPlanState(consumer);
 	TupleDesc	input = ExecTypeFromTL(outerPlan(consumer->plan)->targetlist);
 	TupleDesc	desc;
 
 	sort->estate = consumer->state;
 	sort->order_by = order_by;
+	if (IsA(source, SeqScanState) || IsA(source, IndexScanState) ||
+		IsA(source, BitmapHeapScanState))
+		sort->scanned = ((ScanState *) source)->ss_ScanTupleSlot;
 	if (IsA(consumer, ModifyTableState))
 		add_changed_tables(sort, (ModifyTableState *) consumer);
 	else
@@ -192,20 +197,28 @@ prepare_target(MgRowSort *sort, Target *target)
 	}
 }
 
-/* Returns NULL if the input names no row, as for an insertion by MERGE. */
-static Target *
-fetch_named_row(MgRowSort *sort, TupleTableSlot *row)
+static bool
+holds_row(TupleTableSlot *slot, Relation rel, ItemPointer tid)
 {
-	Target	   *target = find_target(sort, row);
-	bool		isnull = true;
-	Datum		tid = target != NULL ? slot_getattr(row, target->ctid_column, &isnull) : 0;
+	return !TupIsNull(slot) && slot->tts_tableOid == RelationGetRelid(rel) &&
+		ItemPointerEquals(&slot->tts_tid, tid);
+}
+
+/* Returns NULL if the input names no row of this table, as for an insertion by MERGE. */
+static TupleTableSlot *
+fetch_named_row(MgRowSort *sort, Target *target, TupleTableSlot *row)
+{
+	bool		isnull;
+	ItemPointer tid = (ItemPointer) DatumGetPointer(slot_getattr(row, target->ctid_column, &isnull));
 
 	if (isnull)
 		return NULL;
 	if (target->row == NULL)
 		prepare_target(sort, target);
-	return table_tuple_fetch_row_version(target->rel, (ItemPointer) DatumGetPointer(tid),
-										 SnapshotAny, target->row) ? target : NULL;
+	if (holds_row(sort->scanned, target->rel, tid))
+		return sort->scanned;
+	return table_tuple_fetch_row_version(target->rel, tid, SnapshotAny, target->row) ?
+		target->row : NULL;
 }
 
 static void
@@ -262,7 +275,8 @@ run_without_file_limit(void (*step) (MgRowSort *sort), MgRowSort *sort)
 void
 mgrepl_row_sort_put(MgRowSort *sort, TupleTableSlot *row)
 {
-	Target	   *target = fetch_named_row(sort, row);
+	Target	   *target = find_target(sort, row);
+	TupleTableSlot *named = target != NULL ? fetch_named_row(sort, target, row) : NULL;
 	int			n_input = sort->columns[0] - 1;
 	Datum	   *values = sort->in->tts_values + n_input;
 	bool	   *isnull = sort->in->tts_isnull + n_input;
@@ -271,18 +285,18 @@ mgrepl_row_sort_put(MgRowSort *sort, TupleTableSlot *row)
 	memset(isnull, true, sort->n_columns * sizeof(bool));
 	values[0] = Int64GetDatum((int64) mgrepl_order_by_rank(sort->order_by, row) << 32 |
 							  sort->last_target);
-	isnull[0] = target == NULL;
-	for (int i = 0; i < sort->n_key && target != NULL; i++)
+	isnull[0] = named == NULL;
+	for (int i = 0; i < sort->n_key && named != NULL; i++)
 		if (target->key[i] != 0)
-			values[i + 1] = slot_getattr(target->row, target->key[i], &isnull[i + 1]);
+			values[i + 1] = slot_getattr(named, target->key[i], &isnull[i + 1]);
 	values[sort->n_key + 1] = Int64GetDatum(sort->serial++);
 	isnull[sort->n_key + 1] = false;
 
 	if (sort->tuples == NULL)
 		begin_sort(sort);
 	run_without_file_limit(put_input, sort);
-	if (target != NULL)
-		ExecClearTuple(target->row);
+	if (named != NULL && named != sort->scanned)
+		ExecClearTuple(named);
 }
 
 void

@@ -18,6 +18,7 @@
 
 #include "core/buf.h"
 #include "core/writeset.h"
+#include "host/os/memory.h"
 #include "pg/node/final_error.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/capture_event.h"
@@ -30,18 +31,32 @@
 #define SPILL_CHUNK_BYTES		65536
 #define CAPTURE_MEM_BYTES_MAX	(256 * 1024 * 1024) /* a StringInfo ends at 1 GB, one row must fit behind */
 
+/* The keys of a large writeset, in an mg_long block that ends with mgrepl_writeset_cxt */
+typedef struct MgLongKeys
+{
+	MemoryContextCallback end;
+	mg_key	   *keys;			/* NULL until the block exists */
+	uint64		bytes;
+} MgLongKeys;
+
+static void
+require_room_to_double(uint32 cap)
+{
+	if (cap > PG_UINT32_MAX / 2)
+		ereport(ERROR,
+				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+				 errmsg("the transaction changes too many rows"),
+				 errhint("Change fewer rows per transaction."),
+				 mgrepl_errfinal()));
+}
+
 /* *array, grown to hold one more of `size` bytes. */
 void
 mgrepl_open_make_room(void **array, uint32 n, uint32 *cap, Size size)
 {
 	if (n < *cap)
 		return;
-	if (*cap > PG_UINT32_MAX / 2)
-		ereport(ERROR,
-				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-				 errmsg("the transaction changes too many rows"),
-				 errhint("Change fewer rows per transaction."),
-				 mgrepl_errfinal()));
+	require_room_to_double(*cap);
 
 	/* The writeset outlives an error in a subtransaction, so a failure must change nothing. */
 	*array = repalloc_huge(*array, (Size) *cap * 2 * size);
@@ -119,12 +134,59 @@ mgrepl_capture_prepare(void)
 	}
 }
 
+static void
+release_long_keys(void *arg)
+{
+	const MgLongKeys *block = arg;
+
+	if (block->keys != NULL)
+		(void) mg_long.cut(block->keys, block->bytes, 0);
+}
+
+/* Doubles the array of keys as a mapped file, whose pages the kernel can evict. */
+static void
+grow_long_keys(void)
+{
+	MgLongKeys *block = mgrepl_open.long_keys;
+	uint64		bytes = (uint64) mgrepl_open.cap_keys * sizeof(mg_key);
+	mg_key	   *keys;
+
+	if (block == NULL)
+	{
+		block = MemoryContextAllocZero(mgrepl_writeset_cxt, sizeof(MgLongKeys));
+		block->end = (MemoryContextCallback) {.func = release_long_keys,.arg = block};
+		MemoryContextRegisterResetCallback(mgrepl_writeset_cxt, &block->end);
+		mgrepl_open.long_keys = block;
+		mg_memory_in_files(mgrepl_gcache_dir);
+	}
+	require_room_to_double(mgrepl_open.cap_keys);
+	keys = block->keys == NULL ? mg_long.alloc(2 * bytes, false) :
+		mg_long.grow(block->keys, bytes, 2 * bytes);
+	if (keys == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_DISK_FULL),
+				 errmsg("could not store the keys of the transaction in directory \"%s\"",
+						mgrepl_gcache_dir),
+				 errhint("Free some disk space, or change fewer rows per transaction.")));
+	if (block->keys == NULL)
+	{
+		memcpy(keys, mgrepl_open.keys, bytes);
+		pfree(mgrepl_open.keys);
+	}
+	block->keys = mgrepl_open.keys = keys;
+	block->bytes = 2 * bytes;
+	mgrepl_open.cap_keys *= 2;
+}
+
 /* Also inside of an event: a value that names an object has a key of its own. */
 void
 mgrepl_capture_key(mg_key key)
 {
 	if (!mgrepl_open.open || !inside_event())
 		mgrepl_capture_prepare();
+	if (unlikely(mgrepl_open.at.n_keys == mgrepl_open.cap_keys) &&
+		mgrepl_open.cap_keys >= MG_LONG_BYTES / sizeof(mg_key))
+		grow_long_keys();
 	mgrepl_open_make_room((void **) &mgrepl_open.keys, mgrepl_open.at.n_keys, &mgrepl_open.cap_keys, sizeof(mg_key));
 	mgrepl_open.keys[mgrepl_open.at.n_keys++] = key;
 }

@@ -108,6 +108,13 @@ follow_writeset(void)
 	footprint.n = 0;
 }
 
+void
+mgrepl_footprint_omit(void)
+{
+	follow_writeset();
+	footprint.is_unknown = true;
+}
+
 /* An allow-list.  Only nextval() depends on a floor, and it is never filtered. */
 static bool
 concerns_only_rows(mg_event_type type, const uint8 *body)

@@ -21,6 +21,9 @@
 /* Chooses info->ranged.  The table's identity and columns must have been described. */
 extern void mgrepl_footprint_describe(MgRelInfo *info, Relation rel);
 
+/* The open writeset will get no footprint, so its further rows need not be examined. */
+extern void mgrepl_footprint_omit(void);
+
 /* Call for each event of the open writeset. */
 extern void mgrepl_footprint_add_event(mg_event_type type, const uint8 *body);
 

@@ -125,6 +125,7 @@ typedef struct MgOpenWriteset
 
 	mg_key	   *keys;
 	uint32		cap_keys;
+	struct MgLongKeys *long_keys;	/* owns "keys" if they exceed MG_LONG_BYTES; else NULL */
 	uint32		n_sorted_keys;	/* the first ones, when the locks are captured; all, when it is closed */
 	MgAnnounced *tables;
 	uint32		cap_tables;

@@ -40,7 +40,11 @@ static struct
 static TableCounts *
 find_table(Oid relid)
 {
-	return counts.undo != NULL ? hash_search(counts.tables, &relid, HASH_FIND, NULL) : NULL;
+	if (counts.undo == NULL)
+		return NULL;
+	if (counts.undo->table->relid == relid)
+		return counts.undo->table;
+	return hash_search(counts.tables, &relid, HASH_FIND, NULL);
 }
 
 /* Saves the table's counts for the current subtransaction, and returns its entry. */
