@@ -4,6 +4,9 @@
  * A batch lock costs a round trip, and other nodes' writers of its table then need a second one.
  * A table of which a batch uses only a few rows therefore gets none.  That exception ends at twice
  * the threshold, so that the leader's entries stay few even with thousands of partitions.
+ *
+ * Rows that cannot be read ahead cost a round trip each: those of an upsert or a cascade, and those
+ * that are routed to partitions.  Such a transaction becomes a batch much earlier.
  */
 #include "postgres.h"
 
@@ -18,6 +21,8 @@
 
 #define LOCK_BYTES		256		/* of a requested row lock, on its node and on the leader */
 #define SPARE_ROWS		100
+#define ROUND_TRIPS_MAX	256
+#define SPARE_ROWS_SLOW	8		/* instead of SPARE_ROWS, after so many round trips */
 
 /* Some of the wanted rows, in their order */
 typedef struct Piece
@@ -34,21 +39,25 @@ threshold(void)
 	return Min(MG_BATCH_THRESHOLD, (uint32) mgrepl_lock_memory_bytes / LOCK_BYTES);
 }
 
-bool
-mgrepl_batch_has_begun(void)
+static bool
+has_many_rows(const MgHeldKey *table)
 {
-	return mgrepl_held.n_rows_asked >= threshold() && mgrepl_upgrade_is_complete();
+	return mgrepl_held.n_rows_asked >= threshold() &&
+		(table->count >= SPARE_ROWS || threshold() < MG_BATCH_THRESHOLD ||
+		 mgrepl_held.n_rows_asked >= 2 * MG_BATCH_THRESHOLD);
+}
+
+static bool
+has_many_round_trips(const MgHeldKey *table)
+{
+	return mgrepl_held.n_round_trips >= ROUND_TRIPS_MAX && table->count >= SPARE_ROWS_SLOW;
 }
 
 bool
 mgrepl_batch_applies(const MgHeldKey *table)
 {
-	if (table->batch_mode != 0)
-		return true;
-	if (!mgrepl_batch_has_begun())
-		return false;
-	return table->count >= SPARE_ROWS || threshold() < MG_BATCH_THRESHOLD ||
-		mgrepl_held.n_rows_asked >= 2 * MG_BATCH_THRESHOLD;
+	return table->batch_mode != 0 ||
+		((has_many_rows(table) || has_many_round_trips(table)) && mgrepl_upgrade_is_complete());
 }
 
 /* ---- the batch lock ---- */

@@ -2,8 +2,9 @@
  * pg/lock/batch_locks.h - locks the rows of a large transaction under one lock for each table.
  *
  * A transaction becomes a batch when it has requested MG_BATCH_THRESHOLD rows, or as many as fit
- * into mgrepl.lock_memory.  Its further rows stay on this node (batch_rows.h), and block exactly
- * what their own locks would.  A row that another node may hold is still requested from the leader.
+ * into mgrepl.lock_memory, or has waited for many answers of the leader.  Its further rows stay on
+ * this node (batch_rows.h), and block exactly what their own locks would.  A row that another node
+ * may hold is still requested from the leader.
  *
  * In all functions, the transaction must hold the table of the rows.
  */
@@ -16,10 +17,7 @@
 
 #define MG_BATCH_THRESHOLD	2048
 
-/* Has the transaction reached the threshold?  Never true until the upgrade from 1.7 is complete. */
-extern bool mgrepl_batch_has_begun(void);
-
-/* Do further rows of this table belong under a batch lock? */
+/* Do further rows of this table belong under a batch lock?  Never during the upgrade from 1.7. */
 extern bool mgrepl_batch_applies(const MgHeldKey *table);
 
 /*

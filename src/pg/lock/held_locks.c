@@ -77,6 +77,9 @@ pop_to(uint32 mark)
 
 /* ---- rows ---- */
 
+/* Each look at a kept scope counts as its use, which would distort small transactions' scores. */
+#define LOAD_ROWS	16
+
 static bool
 needs_no_row_locks(const MgHeldKey *table)
 {
@@ -252,6 +255,19 @@ mgrepl_row_is_kept(const mg_row_key *row)
 	mg_seqno	after = 0;
 
 	return mg_keeper_allows(mgrepl_keeper, &lock, &after, NULL);
+}
+
+bool
+mgrepl_rows_of_load_are_kept(const mg_row_key *rows, int n)
+{
+	const MgHeldKey *table = n > 0 ? mgrepl_held_find_table(rows[0].table) : NULL;
+
+	if (table == NULL || table->count < LOAD_ROWS || mgrepl_lock_meets_escalation(rows[0].table))
+		return false;
+	for (int i = 0; i < n; i++)
+		if (!mgrepl_row_is_kept(&rows[i]))
+			return false;
+	return true;
 }
 
 bool

@@ -59,6 +59,9 @@ extern bool mgrepl_hold_first_free(const mg_row_key *rows, int n, uint64 seen, i
 extern bool mgrepl_row_is_candidate(const mg_row_key *row);
 extern bool mgrepl_row_is_kept(const mg_row_key *row);
 
+/* Does this node keep all these rows of one table?  False until the transaction has locked many. */
+extern bool mgrepl_rows_of_load_are_kept(const mg_row_key *rows, int n);
+
 /*
  * Waits for the transactions of other nodes that add or free these unique values of one table,
  * until they are committed on this node.  Keeps no lock on the values.

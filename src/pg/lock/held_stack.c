@@ -207,12 +207,14 @@ mgrepl_lock_list_request(MgLockList *list)
 {
 	MgLockResult result;
 	int			n = list->n;
+	uint64		round_trips = mgrepl_lock_round_trips;
 
 	if (n == 0)
 		return MG_LOCK_RESULT_GRANTED;
 	reserve_stack(n);
 	list->n = 0;
 	result = mgrepl_lock_request(list->locks, n);
+	mgrepl_held.n_round_trips += mgrepl_lock_round_trips != round_trips;
 	if (result == MG_LOCK_RESULT_GRANTED)
 		push_granted(list, 0, n);
 	return result;

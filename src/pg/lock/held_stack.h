@@ -123,6 +123,7 @@ typedef struct MgHeldTotals
 	uint32		n_fenced;		/* advisory locks on it */
 	uint32		n_escalations;	/* escalations on it */
 	uint32		n_rows_asked;	/* rows ever added to a list, including released ones */
+	uint32		n_round_trips;	/* lists that had to wait for the leader's answer */
 	bool		has_batch_lock; /* one has been requested; set by batch_locks.c */
 
 	/* held_locks.c writes these too. */
