@@ -449,7 +449,7 @@ round_work(mg_node *node)
 	mg_deliver_ready(node, MG_DELIVER_BATCH_MAX);
 	mg_cert_tidy(node);
 	mg_payloads_tidy(node, false);
-	mg_order_pending(node);
+	mg_order_pending(node, mg_failed_on_majority(node));
 	mg_lead_membership(node);
 	mg_decide_outcome(node);
 	mg_deliver_ready(node, MG_DELIVER_BATCH_MAX);	/* alone, an order may be delivered at once */

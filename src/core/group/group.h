@@ -1040,7 +1040,7 @@ extern void mg_flow_lag(const mg_node *node, mg_seqno committed, uint64_t *bytes
 
 /* ---- order.c ---- */
 extern mg_seqno mg_cluster_floor(mg_node *node);
-extern void mg_order_pending(mg_node *node);
+extern void mg_order_pending(mg_node *node, mg_seqno disputed);
 extern void mg_order_outcome(mg_node *node, const mg_outcome *outcome);
 extern void mg_order_view(mg_node *node, mg_view *view);
 

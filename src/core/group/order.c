@@ -136,9 +136,12 @@ awaits_vote(const mg_node *node, mg_member_id origin, mg_seqno disputed)
 	return i >= 0 && node->peers[i].committed >= disputed;
 }
 
-/* Gives the waiting messages their places, round robin over the origins. */
+/*
+ * Gives the waiting messages their places, round robin over the origins.  "disputed" is the result
+ * of mg_failed_on_majority().
+ */
 void
-mg_order_pending(mg_node *node)
+mg_order_pending(mg_node *node, mg_seqno disputed)
 {
 	order_message message = {0};
 	uint32_t	n = 0;
@@ -149,8 +152,8 @@ mg_order_pending(mg_node *node)
 		!mg_node_has_slow_quorum(node);
 	bool		is_busy = node->now_us - node->ordered_us < node->config.batch_us;
 	mg_flow_limit limit = {0};
-	mg_seqno	disputed = node->leading ? mg_failed_on_majority(node) : 0;
 
+	MG_ASSERT(disputed == 0 || node->leading);
 	node->order_gathers = false;
 	if (node->leading)
 		limit = mg_flow_judge(node);

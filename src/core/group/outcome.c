@@ -405,12 +405,12 @@ majority_failed(const tally *t)
 	return t->failed * 2 > t->all || t->all == 0;
 }
 
-/* Returns the undecided writeset that a majority could not apply, or 0 if there is none. */
+/* On the leader, returns the undecided writeset that a majority could not apply.  Otherwise 0. */
 mg_seqno
 mg_failed_on_majority(const mg_node *node)
 {
 	uint8_t		why;
-	mg_seqno	seqno = disputed(node, &why);
+	mg_seqno	seqno = node->leading ? disputed(node, &why) : 0;
 	tally		t;
 
 	if (seqno == 0)
