@@ -1,5 +1,5 @@
 # make test-lock-tools: what check_postgres, pg_activity and pgBadger report about waits and
-# deadlocks between nodes.  docs/admin/monitoring.md has the results.
+# deadlocks between nodes.  docs/internals/server-integration.md has the results.
 
 use strict;
 use warnings;

@@ -74,7 +74,7 @@ while (my ($name, $sql) = splice @cases, 0, 2)
 	is_deeply([ map { split /\n/ } MgStream::transactions($c, $_) ], \@expected, "$name: node $_") for $c->all;
 }
 
-# Without the counters, a trigger's update arrives before the insertion of its row.
+# A trigger's update follows the insertion of its row, even without PostgreSQL's counters.
 $c->sql(1, 'SET track_counts = off; INSERT INTO watched VALUES (21), (22), (23)');
 $c->settle;
 is($c->sql(2, 'SELECT array_agg(n ORDER BY id) FROM watched WHERE id BETWEEN 21 AND 23'),
