@@ -50,6 +50,8 @@ static volatile int64 time_left_ms;	/* 0: no limit */
 static volatile int64 work_left_ms; /* in its trial; 0: no limit, -1: exceeded */
 static volatile int64 ordered_ms;	/* worked since it has a seqno */
 
+static bool follows_pieces = false; /* this transaction has applied some of that writeset */
+
 /* Runs in a signal handler. */
 static void
 charge_trial_tick(void)
@@ -114,10 +116,19 @@ on_blocked_timeout(void)
 		mgrepl_process_force_termination();
 }
 
+/* A statement's result can be in a later piece, and is judged by what the statement has noted. */
+static void
+begin_events(bool is_piece)
+{
+	if (!follows_pieces)
+		mgrepl_environment_reset();
+	follows_pieces = is_piece;
+}
+
 void
 mgrepl_applying_writeset(const mg_writeset *ws, uint64 seqno)
 {
-	mgrepl_environment_reset();
+	begin_events(false);
 	mgrepl_fit_require_open(ws);
 	mgrepl_takeover_wait_for_rollback(seqno);
 	if (pg_atomic_read_u64(&mgrepl_shared->confirmed_overdue) == seqno)
@@ -137,7 +148,7 @@ mgrepl_applying_writeset(const mg_writeset *ws, uint64 seqno)
 void
 mgrepl_applying_piece(const mg_writeset *so_far, uint32 work_ms)
 {
-	mgrepl_environment_reset();
+	begin_events(true);
 	mgrepl_fit_require_open(so_far);
 	mgrepl_readers_begin(MG_AHEAD_SEQNO, 0);
 	time_left_ms = 0;
@@ -282,6 +293,7 @@ mgrepl_applying_roll_back(void)
 	if (mgrepl_error_is_from_raise(error))
 		error->sqlerrcode = ERRCODE_RAISE_EXCEPTION;	/* the origin must not trust its SQLSTATE */
 	blame_environment(error);
+	follows_pieces = false;
 	mgrepl_memory_on_message(error);
 	mgrepl_applying_unwatch();
 	QueryCancelPending = false;

@@ -6,8 +6,8 @@
  * aborts nobody (pg/conflict/trials.h).
  *
  * The nodes need different times for a long statement, so this one can finish well before the
- * origin.  To discard that work at once would block the table's users a second time at COMMIT.  So
- * both of the following limits are extended by the time that the statements have taken.
+ * origin.  To discard that work at once would block the table's users a second time at COMMIT.  So the
+ * idle limit is extended by the time that the statements have taken, and a waiter waits that long.
  */
 #include "postgres.h"
 
@@ -23,6 +23,7 @@
 #include "pg/writeset/piece.h"
 
 #define CHECK_MS		10		/* between searches for waiters */
+#define BLOCKED_MS		2		/* until the resolver sees a wait for a lock */
 #define IDLE_US			INT64CONST(30000000)	/* the transaction holds back VACUUM meanwhile */
 
 /* Times of the work on one draft, as mgrepl_now_us() */
@@ -106,7 +107,7 @@ apply_piece(mg_writeset *so_far, MgPieceHeader piece, Progress *progress)
 	if (piece.has_statement)
 		so_far->header.flags |= MG_WS_STATEMENT;
 	PushActiveSnapshot(GetTransactionSnapshot());
-	mgrepl_applying_watch(CHECK_MS);
+	mgrepl_applying_watch(BLOCKED_MS);
 	mgrepl_applying_piece(so_far, piece.work_ms);
 	mgrepl_applying_unwatch();
 	PopActiveSnapshot();

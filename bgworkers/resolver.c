@@ -15,6 +15,7 @@
 
 #include <signal.h>
 
+#include "commands/tablespace.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/ipc.h"
@@ -102,6 +103,14 @@ on_exit_unpublish(int code, Datum arg)
 	publish(-1);
 }
 
+/* A parallel pg_dump has exported a snapshot, and fails if a request is queued on its table. */
+static bool
+may_fail_dump(const PGPROC *proc)
+{
+	return proc->waitStatus == PROC_WAIT_STATUS_WAITING &&
+		proc->waitLockMode == AccessExclusiveLock && !directory_is_empty("pg_snapshots");
+}
+
 /* Looks after one applier; returns true while it must be looked at again.  *fresh: it has just called. */
 static bool
 look_after(int i, bool *fresh)
@@ -139,7 +148,10 @@ look_after(int i, bool *fresh)
 		(void) kill(pid, SIGINT);
 	else if (i >= MG_MONITOR_AHEAD &&
 			 pg_atomic_read_u32(&mgrepl_shared->ahead[i - MG_MONITOR_AHEAD].is_early) != 0)
-		return true;
+	{
+		if (may_fail_dump(mgrepl_proc(procno)))
+			(void) kill(pid, SIGINT);
+	}
 	else if (mgrepl_proc(procno)->waitStatus == PROC_WAIT_STATUS_WAITING && !mgrepl_readers_just_checked(i) &&
 			 !mgrepl_takeover_resolve(pid, busy) && mgrepl_bfabort_resolve(pid, busy) == 0)
 		mgrepl_beside_prepared_resolve(i, pid, busy);

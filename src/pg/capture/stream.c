@@ -171,7 +171,7 @@ append_piece(const MgPosition *end)
 	mgrepl_stream_path(path, sizeof(path), MgMyProcno());
 	if (stream.n_pieces == 0)
 	{
-		mgrepl_footprint_omit();	/* it would be the first event */
+		mgrepl_footprint_omit();	/* a streamed writeset cannot have one */
 		stream.has_file = true;
 		mgrepl_sink_create(&sink, path);
 		put_leader(&sink);

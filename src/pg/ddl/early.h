@@ -1,5 +1,5 @@
 /*
- * pg/ddl/early.h - decides when other nodes start a transaction's DDL before COMMIT (decision 0171).
+ * pg/ddl/early.h - decides when other nodes start DDL before its COMMIT (decision 0171).
  *
  * The statements become pieces of an open draft (pg/capture/stream.h).  Their trial still takes
  * place at COMMIT, and continues after those pieces.

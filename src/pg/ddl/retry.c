@@ -247,10 +247,15 @@ try_remedy(const Remedy *remedy, MgFailure *failure)
 	return helps;
 }
 
-/* Returns the first remedy that succeeds, or NULL. */
+/*
+ * Returns the first remedy that succeeds, or NULL.  Some outlast a rollback, so none is tried for a
+ * transaction that is still running.  Its statement runs again at COMMIT.
+ */
 static const Remedy *
 try_remedies(MgFailure *failure)
 {
+	if (mgrepl_in_pieces())
+		return NULL;
 	for (size_t i = 0; i < lengthof(remedies); i++)
 	{
 		const Remedy *remedy = &remedies[i];

@@ -77,7 +77,10 @@ pop_to(uint32 mark)
 
 /* ---- rows ---- */
 
-/* Each look at a kept scope counts as its use, which would distort small transactions' scores. */
+/*
+ * A transaction is a load of a table once it has locked this many rows there.  Smaller ones do not
+ * test whether their rows are kept, because the leader counts each test as a use of the scope.
+ */
 #define LOAD_ROWS	16
 
 static bool

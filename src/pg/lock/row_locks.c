@@ -255,9 +255,9 @@ hold_for_write(MgRowLocks *work, bool is_speculative)
 		return;
 	if (work->drawn.n > 0)
 		mgrepl_claim_rows(work->drawn.keys, work->drawn.n);
-
-	/* The same holds for kept rows, which spares a load a second search of each index. */
 	MemoryContextSwitchTo(work->context);
+
+	/* No other node has a kept row either, so a load need not search for duplicates. */
 	if (work->list.added != NIL &&
 		(is_speculative || !mgrepl_rows_of_load_are_kept(work->list.keys, work->list.n)))
 		omit_duplicates(work, is_speculative);

@@ -2,8 +2,8 @@
  * pg/lock/row_sort.c - see row_sort.h.
  *
  * The input has only the address of each row, so the key is fetched from the table, unless the scan
- * is still at that row.  A sorted tuple consists of the input's columns, one number for the rank and
- * the partition, the key and a serial number.
+ * is still at that row.  A sorted tuple consists of the input's columns, one number for the rank
+ * and the partition, the key and a serial number.
  */
 #include "postgres.h"
 
@@ -209,7 +209,8 @@ static TupleTableSlot *
 fetch_named_row(MgRowSort *sort, Target *target, TupleTableSlot *row)
 {
 	bool		isnull;
-	ItemPointer tid = (ItemPointer) DatumGetPointer(slot_getattr(row, target->ctid_column, &isnull));
+	Datum		ctid = slot_getattr(row, target->ctid_column, &isnull);
+	ItemPointer tid = (ItemPointer) DatumGetPointer(ctid);
 
 	if (isnull)
 		return NULL;

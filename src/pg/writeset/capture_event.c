@@ -160,19 +160,19 @@ grow_long_keys(void)
 		mg_memory_in_files(mgrepl_gcache_dir);
 	}
 	require_room_to_double(mgrepl_open.cap_keys);
-	keys = block->keys == NULL ? mg_long.alloc(2 * bytes, false) :
-		mg_long.grow(block->keys, bytes, 2 * bytes);
+
+	/* mg_long.grow() would fail on a file system that cannot reserve space. */
+	keys = mg_long.alloc(2 * bytes, false);
 	if (keys == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_DISK_FULL),
 				 errmsg("could not store the keys of the transaction in directory \"%s\"",
 						mgrepl_gcache_dir),
 				 errhint("Free some disk space, or change fewer rows per transaction.")));
+	memcpy(keys, mgrepl_open.keys, bytes);
 	if (block->keys == NULL)
-	{
-		memcpy(keys, mgrepl_open.keys, bytes);
 		pfree(mgrepl_open.keys);
-	}
+	release_long_keys(block);
 	block->keys = mgrepl_open.keys = keys;
 	block->bytes = 2 * bytes;
 	mgrepl_open.cap_keys *= 2;

@@ -20,6 +20,14 @@ mgrepl_in_trial(void)
 	return mgrepl_applier >= MG_MONITOR_AHEAD;
 }
 
+/* Is it applying the pieces of a transaction that may still be running? */
+static inline bool
+mgrepl_in_pieces(void)
+{
+	return mgrepl_in_trial() &&
+		pg_atomic_read_u32(&mgrepl_shared->ahead[mgrepl_applier - MG_MONITOR_AHEAD].is_early) != 0;
+}
+
 /*
  * Set this before raising such an error, if the node would accept the writeset at its seqno.  The
  * error then has the class MG_ERROR_DIFFERENCE.  Each attempt at a draft resets it.

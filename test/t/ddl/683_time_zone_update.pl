@@ -32,7 +32,8 @@ S
 chmod oct 755, "$dir/bin/pg_ctl";
 local $ENV{PATH} = "$dir/bin:$ENV{PATH}";
 
-my $c = MgCluster->new(conf => "timezone = 'Asia/Seoul'\n");
+my $c = MgCluster->new(conf => "timezone = 'Asia/Seoul'\n", mode => 'transparent');
+$c->sql(1, q{CREATE TABLE long AS SELECT timestamp '2030-01-01' AS at FROM generate_series(1, 20000)});
 $c->sql(1, 'CREATE TABLE visit (at timestamptz PRIMARY KEY) PARTITION BY RANGE (at)');
 
 my $drift = q{SELECT count(*) FROM mgrepl.drift WHERE name = 'time zone rules'};
@@ -69,6 +70,14 @@ for my $i (1, 3)
 		"node $i refuses a bound in local time");
 	like($r->{hint}, qr/restart each server/, 'and names the remedy');
 }
+
+my $session = $c->session(1);
+$session->run('BEGIN; ALTER TABLE long ALTER at TYPE timestamptz');
+$c->wait_sql(3, q{SELECT count(backend_xid) FROM pg_stat_activity
+	WHERE backend_type = 'mgrepl applier ahead'}, 1);
+like($session->run('COMMIT')->{err}, qr{"Asia/Seoul" has other rules},
+	'so does a rewrite that has started before its COMMIT');
+$session->quit;
 
 $c->sql($_, "CREATE TABLESPACE fast LOCATION '$dir/$_'") for $c->all;
 $c->sql(3, 'CREATE TABLE other (id int PRIMARY KEY) TABLESPACE fast');

@@ -169,6 +169,15 @@ end_with($session, 'COMMIT');
 is(on_all('SELECT pg_typeof(id) FROM t LIMIT 1'), 'bigint bigint bigint',
 	'a finished statement gives way to a local lock, and runs again at COMMIT');
 
+my $viewer = $c->session(2);
+must($viewer, 'CREATE TEMPORARY VIEW mine AS SELECT id FROM copied');
+$session = begin_with('ALTER TABLE copied ALTER id TYPE bigint');
+$c->wait_log(2, qr/stopped applying a running transaction .*used by a view|terminating/);
+end_with($session, 'ROLLBACK');
+is($viewer->run('SELECT count(*) FROM mine')->{out}, 2000,
+	'a statement that is rolled back has not ended a session whose temporary view is in its way');
+end_with($viewer, 'DROP VIEW mine');
+
 my $holder = $c->session(3);
 must($holder, 'SET mgrepl.replicate = off; BEGIN; LOCK copied IN ROW EXCLUSIVE MODE');
 $session = begin_with('CREATE INDEX later ON copied (id, v)');
