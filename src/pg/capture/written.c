@@ -12,6 +12,8 @@
 #include "catalog/namespace.h"
 #include "commands/trigger.h"
 #include "parser/parsetree.h"
+#include "partitioning/partdesc.h"
+#include "storage/lmgr.h"
 #include "utils/fmgroids.h"
 #include "utils/fmgrprotos.h"
 #include "utils/memutils.h"
@@ -27,6 +29,7 @@
 #include "pg/nontable/sequence_unlogged.h"
 #include "pg/patch/builtins.h"
 #include "pg/patch/caches.h"
+#include "pg/patch/relation_locks.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/ddl_inside.h"
@@ -36,6 +39,10 @@
 #include "pg/writeset/write_counts.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_capture_row);
+
+/* Opening partitions takes time, which a small statement would notice. */
+#define SPARED_PARTITIONS_MAX	128
+#define SPARED_ROWS_MIN			10000	/* as estimated for an INSERT */
 
 static void (*partition_callback) (Oid partition) = NULL;
 
@@ -145,14 +152,57 @@ replaces_trigger(Relation rel)
 	return true;
 }
 
+/*
+ * Begins with the last partitions, which most loads into a table with ranges fill.  The statement
+ * may not need a partition, so this neither waits for its lock nor keeps it.
+ */
+static void
+spare_partitions(Relation parent, int *n_left)
+{
+	PartitionDesc partitions = RelationGetPartitionDesc(parent, true);
+
+	for (int i = partitions->nparts - 1; i >= 0 && *n_left > 0; i--)
+	{
+		Oid			relid = partitions->oids[i];
+		Relation	rel;
+
+		--*n_left;
+		if (!mgrepl_try_lock_relation(relid, AccessShareLock))
+			continue;
+		rel = try_relation_open(relid, NoLock);
+		if (rel != NULL)
+		{
+			if (rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE)
+				spare_partitions(rel, n_left);
+			else
+				(void) replaces_trigger(rel);
+			relation_close(rel, NoLock);
+		}
+		UnlockRelationOid(relid, AccessShareLock);
+	}
+}
+
 /* Takes the lock that the statement is about to take, or has taken. */
 static void
 spare_queue(Oid relid)
 {
 	Relation	rel = relation_open(relid, RowExclusiveLock);
+	int			n_left = SPARED_PARTITIONS_MAX;
 
-	(void) replaces_trigger(rel);
+	if (rel->rd_rel->relkind != RELKIND_PARTITIONED_TABLE)
+		(void) replaces_trigger(rel);
+	else if (mgrepl_ddl_is_replicated_here())
+		spare_partitions(rel, &n_left);
 	relation_close(rel, NoLock);
+}
+
+static bool
+is_large_insert(const PlannedStmt *statement)
+{
+	const Plan *source = outerPlan(statement->planTree);
+
+	return statement->commandType == CMD_INSERT && source != NULL &&
+		source->plan_rows >= SPARED_ROWS_MIN;
 }
 
 void
@@ -164,7 +214,8 @@ mgrepl_written_before_query(const QueryDesc *query)
 	{
 		const RangeTblEntry *entry = rt_fetch(lfirst_int(cell), query->plannedstmt->rtable);
 
-		if (entry->relkind == RELKIND_RELATION)
+		if (entry->relkind == RELKIND_RELATION ||
+			(entry->relkind == RELKIND_PARTITIONED_TABLE && is_large_insert(query->plannedstmt)))
 			spare_queue(entry->relid);
 	}
 }

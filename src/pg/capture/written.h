@@ -35,8 +35,9 @@ extern PGDLLEXPORT Datum mgrepl_capture_row(PG_FUNCTION_ARGS);
 extern void mgrepl_capture_install_stand_in(void);
 
 /*
- * Call these before a statement opens its tables, to spare it the queue of capture triggers.  A
- * partition to which it routes rows is spared from its next statement on.
+ * Call these before a statement opens its tables, to spare it the queue of capture triggers.  For
+ * COPY and a large INSERT, that covers up to 128 partitions.  Another partition to which the
+ * statement routes rows is spared from its next statement on.
  */
 extern void mgrepl_written_before_query(const QueryDesc *query);
 extern void mgrepl_written_before_copy(const CopyStmt *stmt);

@@ -87,6 +87,28 @@ is(queues('UPDATE bare SET n = n + 1'),        'f', 'nor does UPDATE');
 is(queues('DELETE FROM bare WHERE n = 2'),     'f', 'nor DELETE');
 is(queues("COPY bare FROM PROGRAM 'seq 4 5'"), 'f', 'nor COPY');
 everywhere('SELECT sum(n) FROM bare', 12, 'their rows are replicated');
+
+$c->sql(1, <<'SQL');
+CREATE TABLE tree (n int) PARTITION BY RANGE (n);
+CREATE TABLE low PARTITION OF tree FOR VALUES FROM (0) TO (5);
+CREATE TABLE branch PARTITION OF tree DEFAULT PARTITION BY HASH (n);
+CREATE TABLE high PARTITION OF branch FOR VALUES WITH (MODULUS 1, REMAINDER 0);
+SQL
+is(queues("COPY tree FROM PROGRAM 'seq 4 5'"), 'f', 'COPY queues none for partitions');
+is(queues('INSERT INTO tree SELECT generate_series(1, 10000)'), 'f', 'nor does a large INSERT');
+everywhere('SELECT count(*) FROM tree', 10_002, 'their rows are replicated too');
+
+# ---- keys beyond the memory for them ----
+
+# Each row has a key for each index.  The other node looks for the key of the updated row.
+$c->sql(1, 'CREATE TABLE keyed (a int PRIMARY KEY, b int UNIQUE, c int UNIQUE, d int UNIQUE, v int);
+	INSERT INTO keyed VALUES (0)');
+my $rows = 'INSERT INTO keyed SELECT g, g, g, g FROM generate_series(1, 270000) g';
+is($c->sql(1, "BEGIN; UPDATE keyed SET v = 1; $rows;
+	SELECT total_bytes < 16e6 FROM pg_backend_memory_contexts WHERE name = 'mgrepl writeset'; COMMIT"),
+	't', 'a million keys are not kept in memory');
+everywhere('SELECT count(*), sum(v) FROM keyed', '270001|1', '... and their transaction commits');
+$c->sql(1, 'DROP TABLE keyed');
 is(queues('INSERT INTO late VALUES (1, 0)'), 't', 'another access method needs the queue');
 is($c->try(1, 'INSERT INTO child VALUES (1)')->{sqlstate}, '23503', 'other triggers still fire');
 
