@@ -117,7 +117,7 @@ tell_desync(world *w, sim_host *h)
 
 	h->desync_due = false;
 	turns_tell(w, h);
-	in.flags = h->drained;
+	in.flags = h->drained && h->role == MG_ROLE_DATA;	/* an arbitrator cannot be drained */
 	in.up = h->desynced || h->donations > 0;
 	in.seqno = h->pinned;
 	host_feed(w, h, &in);
