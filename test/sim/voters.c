@@ -223,13 +223,18 @@ voters_expel_departed(world *w)
 	}
 }
 
-/* A delayed request to return can make a member of a node that has been rebuilt since. */
+/*
+ * A delayed request to return can make a member of a node that has been rebuilt since.  An absent
+ * voter that has been rebuilt has a new ID, which votes only when a view with it is agreed.
+ */
 static bool
 has_lost_identity(const sim_host *h, const mg_view *view, uint32_t m)
 {
+	bool		is_other = h->running && mg_node_self(h->node) != view->members[m].id;
+
 	if (m >= view->n)
-		return h->store.differs;
-	return h->running && mg_node_self(h->node) != view->members[m].id;
+		return h->store.differs || (is_other && mg_node_self(h->node) != 0);
+	return is_other;
 }
 
 /* Are so many voters away, or without their identity, that the rest is no majority? */
