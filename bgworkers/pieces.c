@@ -6,8 +6,9 @@
  * aborts nobody (pg/conflict/trials.h).
  *
  * The nodes need different times for a long statement, so this one can finish well before the
- * origin.  To discard that work at once would block the table's users a second time at COMMIT.  So the
- * idle limit is extended by the time that the statements have taken, and a waiter waits that long.
+ * origin.  To discard that work at once would block the table's users a second time at COMMIT.  So
+ * the idle limit is extended by the time that the statements have taken, and a waiter waits that
+ * long.
  */
 #include "postgres.h"
 
