@@ -50,7 +50,8 @@ static volatile int64 time_left_ms;	/* 0: no limit */
 static volatile int64 work_left_ms; /* in its trial; 0: no limit, -1: exceeded */
 static volatile int64 ordered_ms;	/* worked since it has a seqno */
 
-static bool follows_pieces = false; /* this transaction has applied some of that writeset */
+/* True if this transaction has applied pieces of a draft, whose remaining events will follow. */
+static bool follows_pieces = false;
 
 /* Runs in a signal handler. */
 static void

@@ -237,7 +237,7 @@ typedef struct MgApplyTransaction
 	MgOpenTable *open;
 	uint64		openings;		/* of tables, counts up */
 	uint64		segments;		/* counts up */
-	uint64		stretch;		/* counts the barriers, except those that only divide pieces */
+	uint64		stretch;		/* numbers the runs of rows between barriers; a piece's end is none */
 	MgTableRef *refs;
 	int			n_refs;
 	int			refs_cap;

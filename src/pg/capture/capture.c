@@ -640,7 +640,7 @@ is_bound_to_fail(Relation rel, const MgRowChange *change)
 		if (!e->can_fail || e->busy || mgrepl_try_evaluate(e, change->new, change->number))
 			continue;
 		if (e->was_reentered)
-			return false;		/* PostgreSQL would not raise that error */
+			return false;		/* only mgrepl's call fails, so mgrepl must report it */
 		mgrepl_open.at.lacks_row = true;
 		return true;
 	}

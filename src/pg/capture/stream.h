@@ -64,7 +64,10 @@ extern MgEventCount mgrepl_stream_size(void);
  */
 extern bool mgrepl_stream_continue(MgSink *sink, const char *path);
 
-/* Adjusts the stream to a rollback of the events after "to".  Call it first.  Raises no error. */
+/*
+ * Call before the events after "to" are rolled back.  Voids all pieces if one of them has such an
+ * event.  Raises no error.
+ */
 extern void mgrepl_stream_cut_back(const MgPosition *to);
 
 /* Ends the stream at the end of its transaction, and removes its file.  Raises no error. */

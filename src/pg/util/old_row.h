@@ -16,7 +16,7 @@ typedef struct MgOldRow
 {
 	Relation	rel;
 	ItemPointerData tid;
-	MemoryContext context;		/* for the slot; it must outlast the change */
+	MemoryContext context;		/* holds the slot, so it must outlast the change */
 	TupleTableSlot *slot;		/* NULL until the first fetch */
 } MgOldRow;
 

@@ -50,7 +50,7 @@ require_room_to_double(uint32 cap)
 				 mgrepl_errfinal()));
 }
 
-/* *array, grown to hold one more of `size` bytes. */
+/* Doubles *array if its "n" elements of "size" bytes fill its capacity, so that one more fits. */
 void
 mgrepl_open_make_room(void **array, uint32 n, uint32 *cap, Size size)
 {
