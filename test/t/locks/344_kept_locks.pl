@@ -53,9 +53,10 @@ is(outcome($rival->run(bump(1))), '40P01', '... and can be part of a deadlock');
 $keeper->finish;
 must($_, 'ROLLBACK') for $keeper, $rival;
 
-# The leader gets the writeset and the rival's request together.
+# The leader gets the writeset and the rival's request together.  After its pause, it could refuse
+# a writeset that has read under a lease, and an abandoned commit is not submitted again.
 keep($keeper, bump(4));
-must($keeper, 'BEGIN; ' . bump(4));
+must($keeper, 'BEGIN; SET LOCAL mgrepl.sync_wait = on; ' . bump(4));
 must($rival,  'BEGIN; SET LOCAL mgrepl.dirty_reads = on');
 $c->pause($leader, 'provider');
 $rival->start(bump(4) . '; COMMIT');

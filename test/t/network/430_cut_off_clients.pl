@@ -26,11 +26,13 @@ sub others
 	return grep { $_ != $i } $c->all;
 }
 
+# The transaction reads under no lease.  After its pause, the leader could otherwise refuse the
+# writeset, and an abandoned commit is not submitted again.
 sub open_transaction
 {
 	my ($i, $sql) = @_;
 	my $session = $c->session($i);
-	$session->run("BEGIN; $sql")->{ok} or BAIL_OUT("could not run $sql");
+	$session->run("SET mgrepl.sync_wait = on; BEGIN; $sql")->{ok} or BAIL_OUT("could not run $sql");
 	return $session;
 }
 
