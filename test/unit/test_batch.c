@@ -229,6 +229,62 @@ followers_learn_of_ddl_at_once(void **state)
 	assert_int_equal(delivered_without_delay(*state, MG_WS_STATEMENT), 2);
 }
 
+/* Returns the leader's link to its first peer. */
+static const mg_line *
+first_line(const world *w)
+{
+	const mg_node *leader = w->h[0].node;
+	int			i = 0;
+
+	while (leader->peers[i].kind != MG_PEER_MEMBER)
+		i++;
+	return &leader->peers[i].line;
+}
+
+/* Counts the marks on that link for a second, in which the links seem to have this delay. */
+static int
+marks_in_a_second(world *w, int n_slow, int load_percent)
+{
+	int64_t		end_us = w->now + 1000000;
+	int			marks = 0;
+
+	while (w->now < end_us)
+	{
+		int64_t		marked_us = first_line(w)->marked_us;
+
+		set_slow_links(w, n_slow);
+		world_step(w, 5000, load_percent);
+		marks += first_line(w)->marked_us != marked_us;
+	}
+	return marks;
+}
+
+static void
+only_a_busy_link_that_seems_slow_is_measured_often(void **state)
+{
+	assert_in_range(marks_in_a_second(*state, 2, 0), 0, 2);
+	assert_in_range(marks_in_a_second(*state, 0, 2), 0, 10);
+	assert_in_range(marks_in_a_second(*state, 2, 2), 30, 60);
+}
+
+/* Each frame is delayed by 5 ms, so no sample lowers the least time. */
+static void
+the_least_time_rises_once_a_second(void **state)
+{
+	world	   *w = *state;
+	int64_t		end_us;
+
+	for (int i = 0; i < 3; i++)
+		w->h[i].lag_us = 5000;
+	for (int k = 0; k < 20; k++)
+		world_step(w, 5000, 0);
+	end_us = w->now + 3000000;
+	set_slow_links(w, 2);
+	while (w->now < end_us)
+		world_step(w, 5000, 2);
+	assert_in_range(first_line(w)->least_us, MG_LINE_SLOW_US + 1, MG_LINE_SLOW_US * 4 / 3);
+}
+
 int
 main(void)
 {
@@ -244,6 +300,9 @@ main(void)
 		cmocka_unit_test_setup_teardown(a_peer_gets_one_frame_in_a_round, begin, end),
 		cmocka_unit_test_setup_teardown(followers_learn_of_rows_with_a_later_frame, begin, end),
 		cmocka_unit_test_setup_teardown(followers_learn_of_ddl_at_once, begin, end),
+		cmocka_unit_test_setup_teardown(only_a_busy_link_that_seems_slow_is_measured_often,
+										begin, end),
+		cmocka_unit_test_setup_teardown(the_least_time_rises_once_a_second, begin, end),
 	};
 
 	test_seed("test_batch");

@@ -13,12 +13,14 @@
 #include "core/group/group.h"
 
 #define IDLE_MARK_US		INT64_C(1000000)	/* an idle link is measured this often */
+#define BUSY_MARK_US		INT64_C(20000)	/* the same for a busy link that may be slow */
+#define NEARLY_SLOW_US		(MG_LINE_SLOW_US * 3 / 4)
 #define PIECES_PER_WINDOW	4
 #define PIECE_BYTES_MIN		4096u
 #define WINDOW_FIRST_PART	4	/* of window_bytes */
 #define WINDOW_LEAST_PART	8
 #define BASE_SAMPLES		8	/* the base time rises by this part of the difference */
-#define LEAST_GROWTH		16	/* the least time rises by this part of itself */
+#define LEAST_GROWTH		16	/* the least time rises by this part each second */
 
 _Static_assert(WINDOW_FIRST_PART <= WINDOW_LEAST_PART, "the first window is not below the least");
 
@@ -83,15 +85,13 @@ adjust_window(const mg_node *node, mg_line *line, uint64_t bytes)
 
 /* "was_idle": the mark has not queued behind a large payload. */
 static void
-adjust_estimates(mg_line *line, bool was_idle)
+adjust_estimates(mg_line *line, int64_t marked_us, bool was_idle)
 {
 	MG_ASSERT(line->rtt_us > 0);
-	if (was_idle)
-	{
+	if (was_idle && marked_us / IDLE_MARK_US != line->passed_us / IDLE_MARK_US)
 		line->least_us += line->least_us / LEAST_GROWTH + 1;
-		if (line->base_us != 0)
-			line->base_us += (line->rtt_us - line->base_us) / BASE_SAMPLES;
-	}
+	if (was_idle && line->base_us != 0)
+		line->base_us += (line->rtt_us - line->base_us) / BASE_SAMPLES;
 	if (line->base_us == 0)
 		line->base_us = line->least_us = line->rtt_us;
 	if (line->base_us > line->rtt_us)
@@ -113,7 +113,7 @@ on_echo(const mg_node *node, mg_line *line, int64_t time_us, uint64_t bytes)
 	line->rtt_us = node->now_us - time_us + 1;
 	if (line->rtt_us > 4 * node->config.suspect_us)
 		line->rtt_us = 4 * node->config.suspect_us;
-	adjust_estimates(line, time_us == line->idle_us && bytes == line->passed);
+	adjust_estimates(line, time_us, time_us == line->idle_us && bytes == line->passed);
 	adjust_window(node, line, bytes - line->passed);
 	line->passed = bytes;
 	line->passed_us = time_us;
@@ -134,6 +134,20 @@ mg_line_receive(mg_node *node, int i, mg_reader *r)
 		put_message(node, i, true, time_us, bytes);
 }
 
+/*
+ * On busy processors, most round trips of a fast link take longer than MG_LINE_SLOW_US.  Only many
+ * samples then find its real delay.  They are taken during commits, and share frames with those.
+ */
+static bool
+needs_sample(const mg_node *node, const mg_peer *p)
+{
+	const mg_line *line = &p->line;
+
+	return line->least_us >= NEARLY_SLOW_US && p->segment == node->config.segment &&
+		line->passed_us == line->marked_us && node->now_us - line->marked_us >= BUSY_MARK_US &&
+		node->delivered < node->ordered && (p->out.len > 0 || node->out_all.len > 0);
+}
+
 void
 mg_lines_round(mg_node *node)
 {
@@ -143,7 +157,7 @@ mg_lines_round(mg_node *node)
 		const mg_line *line = &p->line;
 
 		if (is_measured(node, p) &&
-			(line->wants_mark || line->marked < line->sent ||
+			(line->wants_mark || line->marked < line->sent || needs_sample(node, p) ||
 			 node->now_us - line->marked_us >=
 			 (line->passed < line->sent ? node->config.keepalive_us : IDLE_MARK_US)))
 			put_mark(node, i);
