@@ -651,9 +651,10 @@ request_choice(world *w, int host, session *s)
 	mg_seqno	delivered = mg_node_delivered(w->hosts[host].node);
 	uint64_t	table = s->locks[s->n - 1].table;
 	uint8_t		mode = percent(w, 80) ? MG_LOCK_EXCLUSIVE : MG_LOCK_ROW_SHARE;
+	int			n_wanted = percent(w, 30) ? 1 : CANDIDATES_MAX;
 
 	for (int i = 0; i < 4 * CANDIDATES_MAX && s->n < HELD_MAX &&
-		 s->n < s->n_granted + CANDIDATES_MAX; i++)
+		 s->n < s->n_granted + n_wanted; i++)
 	{
 		mg_lock_op	row = choose_row(w, host);
 

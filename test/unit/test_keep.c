@@ -526,6 +526,31 @@ a_shared_queue_is_not_kept(void **state)
 	assert_int_equal(use_rows(f, 0, NO_PREFIX, 100, UPDATE), 0);
 }
 
+static void
+a_single_candidate_takes_only_its_row(void **state)
+{
+	fixture    *f = *state;
+
+	(void) use_rows(f, 0, NO_PREFIX, 100, UPDATE);
+	choose(f, 1, 0, 1, 0);
+	send_replies(f, 0);
+	expect_answer(f, MG_LOCK_GRANT, 0);
+	assert_true(mg_keeper_has_hole(f->keepers[0], row(f, NO_PREFIX, 1, UPDATE).key));
+	release(f, 1, 0);
+	assert_int_equal(use(f, 0, NO_PREFIX, 1, UPDATE) + use_rows(f, 0, NO_PREFIX, 100, UPDATE), 0);
+}
+
+static void
+shared_writes_do_not_delay_keeping_references(void **state)
+{
+	fixture    *f = *state;
+
+	for (int i = 0; i < 300; i++)
+		assert_int_equal(use_rows(f, i % MEMBERS, NO_PREFIX, 1, UPDATE), 1);
+	for (int member = 0; member < MEMBERS; member++)
+		assert_int_equal(use_rows(f, member, NO_PREFIX, 600, REFERENCE), 16);
+}
+
 #define WITH_TABLE(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 
 int
@@ -553,6 +578,8 @@ main(void)
 		WITH_TABLE(a_choice_gets_a_committed_row_if_the_others_are_held),
 		WITH_TABLE(a_chosen_row_can_be_deleted_without_a_request),
 		WITH_TABLE(a_shared_queue_is_not_kept),
+		WITH_TABLE(a_single_candidate_takes_only_its_row),
+		WITH_TABLE(shared_writes_do_not_delay_keeping_references),
 	};
 
 	test_seed("test_keep");

@@ -6,7 +6,8 @@
  * the scope when the score reaches a threshold, and loses it when the score falls below 0.
  *
  * The threshold adapts to the table, because a scope that is kept in vain costs its visitors a
- * second round trip.
+ * second round trip.  Each use has its own, because members that write the same table can still all
+ * keep it for references.
  *
  * No two members keep overlapping scopes in conflicting modes.  Keepers send no requests, so the
  * leader cannot tell whether they are idle.  It recalls their scopes for an overlapping one only
@@ -53,7 +54,7 @@ clamp(int32_t value, int32_t low, int32_t high)
 static void
 add_locality(mg_lock_table *t, const mg_cache_entry *entry, int32_t amount)
 {
-	int32_t    *locality = &t->tables[entry->table_index].locality[entry->level];
+	int32_t    *locality = &t->tables[entry->table_index].locality[entry->use][entry->level];
 
 	*locality = clamp(*locality + amount, LOCALITY_MIN, LOCALITY_MAX);
 }
@@ -61,7 +62,7 @@ add_locality(mg_lock_table *t, const mg_cache_entry *entry, int32_t amount)
 static int32_t
 threshold_of(const mg_lock_table *t, const mg_cache_entry *entry)
 {
-	int32_t		locality = t->tables[entry->table_index].locality[entry->level];
+	int32_t		locality = t->tables[entry->table_index].locality[entry->use][entry->level];
 
 	return base_thresholds[entry->level] << clamp(-locality / LOCALITY_STEP, 0, DOUBLINGS_MAX);
 }
@@ -139,17 +140,18 @@ first_foreign(const mg_lock_table *t, const mg_lock *lock, int level)
 
 /*
  * Asks a keeper for the row.  Returns true when it has reported its claims on that row.  A batch
- * or a choice would need a hole for each of its rows, so it recalls the whole scope.
+ * or a choice among several rows would need a hole for each, so it recalls the whole scope.
  */
 static bool
 take_row_from(mg_lock_table *t, mg_lock *lock, mg_cache_entry *scope)
 {
 	mg_key_strength strength = mg_mark_strength_of_lock(&lock->op);
-	bool		is_choice = lock->locker->choice.is_open;
+	const mg_locker *locker = lock->locker;
+	bool		has_candidates = locker->choice.is_open && locker->n - locker->n_granted > 1;
 
-	if (is_choice)
+	if (has_candidates)
 		mg_keep_note_queue(t, lock);
-	if (scope->level == MG_SCOPE_ROW || lock->locker->n > MG_BATCH_LOCKS || is_choice)
+	if (scope->level == MG_SCOPE_ROW || locker->n > MG_BATCH_LOCKS || has_candidates)
 		mg_cache_recall(t, scope);
 	if (scope->is_recalled || !mg_hole_open(t, lock, scope))
 		return false;

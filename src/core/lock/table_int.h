@@ -166,7 +166,8 @@ typedef struct mg_lock_member
 /* Shared by the tables with one index */
 typedef struct mg_table_state
 {
-	int32_t		locality[MG_SCOPE_LEVELS];	/* negative while members share their scopes */
+	/* By use and level; negative while members share their scopes */
+	int32_t		locality[MG_USE_REFERENCE + 1][MG_SCOPE_LEVELS];
 	uint8_t		contests;		/* how often a scope was recalled for an overlapping one */
 	uint64_t	shared_until;	/* the table's clock until which members share a queue here */
 	uint64_t	crowded_until;	/* the clock until which it has too many locks to be kept */

@@ -279,9 +279,11 @@ window_size(MgFirstFree *search)
 static void
 adapt_window(const MgFirstFree *search, int n_skipped)
 {
-	Window	   *window = &windows[first_mark(search->locks)->relid % WINDOWS];
+	Oid			relid = first_mark(search->locks)->relid;
+	Window	   *window = &windows[relid % WINDOWS];
 
-	window->size = Min(Max(3 * n_skipped, window->size * 7 / 8), WINDOW_MAX);
+	if (window->relid == relid)
+		window->size = Min(Max(3 * n_skipped, window->size * 7 / 8), WINDOW_MAX);
 }
 
 /* ---- entry points ---- */
@@ -317,6 +319,9 @@ mgrepl_first_free_begin(MgFirstFree *search, LockRowsState *locks)
 }
 
 /*
+ * A choice with one candidate reads nothing ahead.  It still lets this node keep the row, so that
+ * deleting it needs no further request.
+ *
  * At the higher isolation levels, a changed row is an error and must not be skipped.  SERIALIZABLE
  * would also count the further rows as read.
  */
@@ -330,8 +335,7 @@ mgrepl_first_free_choose(MgFirstFree *search, TupleTableSlot *row)
 	int			n_busy;
 	bool		is_granted;
 
-	if (window < 2 || IsolationUsesXactSnapshot() ||
-		!name_candidate(search->locks, row, &candidates.names[0]))
+	if (IsolationUsesXactSnapshot() || !name_candidate(search->locks, row, &candidates.names[0]))
 		return row;
 	if (mgrepl_row_is_kept(&candidates.names[0]))
 	{
@@ -346,7 +350,7 @@ mgrepl_first_free_choose(MgFirstFree *search, TupleTableSlot *row)
 	candidates.n = 1;
 	candidates.offsets[0] = 0;
 	add_candidates(ahead, window, &candidates);
-	mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_FIRST_FREE, 1);
+	mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_FIRST_FREE, window > 1);
 
 	/* Naming a row can release locks that an outer statement has taken ahead. */
 	mark = mgrepl_held_locks_mark();

@@ -4,7 +4,7 @@
  * The head of a busy queue moves faster than a follower can ask for one row after another.  So a
  * session that has requested a row in vain reads ahead in the plan, and sends its next rows as
  * candidates.  The leader grants the first free one (core/lock/choice.c).  The number of candidates
- * follows the number of rows that the session has had to skip, and falls to none without conflicts.
+ * follows the number of rows that the session has had to skip, and falls to one without conflicts.
  *
  * This requires transparent mode, READ COMMITTED, one locked table, and a plan whose further rows
  * have no effects and raise no errors.  Otherwise pg/lock/row_locks.h requests each row by itself.

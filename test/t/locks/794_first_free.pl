@@ -5,7 +5,7 @@ use strict;
 use warnings;
 
 use MgCluster;
-use MgLocks qw(must outcome wait_released);
+use MgLocks qw(must outcome requests wait_released);
 use Test::More;
 
 my $c = MgCluster->new(
@@ -26,6 +26,8 @@ CREATE TABLE part1 PARTITION OF part FOR VALUES WITH (MODULUS 2, REMAINDER 1);
 CREATE TABLE fresh (id int PRIMARY KEY);
 INSERT INTO part SELECT generate_series(1, 40);
 INSERT INTO fresh SELECT generate_series(1, 40);
+CREATE TABLE single (id int PRIMARY KEY);
+INSERT INTO single VALUES (1);
 CREATE TABLE log (n int);
 CREATE UNLOGGED TABLE gate ();
 CREATE FUNCTION after_gate() RETURNS int LANGUAGE plpgsql AS 'BEGIN LOCK gate; RETURN 1; END';
@@ -62,6 +64,8 @@ sub wait_for_worker
 }
 
 is_deeply([ attempt(first_of('job')) ], [ 1, 0 ], 'without a conflict, nothing is read ahead');
+is(requests($worker, 'DELETE FROM single WHERE id = (' . first_of('single') . ')'),
+	1, '... and one request takes and deletes a job');
 must($holder, 'BEGIN');
 must($holder, "SELECT FROM $_ WHERE id <= 10 FOR UPDATE") for qw(job part fresh);
 
