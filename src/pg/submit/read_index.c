@@ -184,6 +184,13 @@ mgrepl_read_index_is_recent(void)
 	return mg_clock_monotonic_us() < known.current_us + RECENT_US;
 }
 
+void
+mgrepl_read_index_begin_verifying(void)
+{
+	if (mgrepl_guard_lease_is_unverified())
+		(void) pg_atomic_add_fetch_u64(&mgrepl_shared->reads.tickets, 1);
+}
+
 /* Each request causes a comparison, but a slow one may prove nothing. */
 void
 mgrepl_read_index_verify_lease(void)

@@ -55,6 +55,12 @@ extern MgReadResult mgrepl_read_index_await_vetoes(bool may_lease);
  */
 extern bool mgrepl_read_index_is_recent(void);
 
+/*
+ * Starts to verify the transaction's reads under a lease, without waiting.  Call it just before a
+ * submission, which wakes the provider, so that both use the same frames.
+ */
+extern void mgrepl_read_index_begin_verifying(void);
+
 /* Waits until the transaction's reads under a lease are verified.  Then as mgrepl_guard_check(). */
 extern void mgrepl_read_index_verify_lease(void);
 

@@ -253,6 +253,7 @@ reserve(const mg_key *keys, uint32 n, bool wait)
 		mgrepl_handover_keys(slot, missing, n_missing, MG_WS_RESERVE, slot->reserved_trx, UINT64_MAX);
 		slot->keys_before = own.n_keys;
 		own.in_flight = true;
+		mgrepl_read_index_begin_verifying();	/* or COMMIT would need round trips for that */
 		mgrepl_handover_submit(slot, NULL);
 		seqno = mgrepl_handover_wait(slot, MG_UNTIL_VERDICT, MG_RESERVED_RETURNS);
 		own.in_flight = false;
