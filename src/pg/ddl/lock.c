@@ -234,12 +234,83 @@ mgrepl_ddl_has_prepared(TransactionId xid)
 
 /* ---- tables ---- */
 
+/* The result of mgrepl_ddl_defer_table_locks() while that runs; otherwise NULL */
+static List **deferred = NULL;
+
+static bool
+needs_request(Oid relid, LOCKMODE mode)
+{
+	uint64		key = mgrepl_table_lock_key(relid);
+
+	return key != 0 && !mgrepl_holds_table(key, (mg_lock_mode) mode);
+}
+
+static void
+defer_lock(Oid relid, LOCKMODE mode)
+{
+	MgTableLock *lock = palloc(sizeof(MgTableLock));
+
+	*lock = (MgTableLock) {relid, mode};
+	*deferred = mgrepl_table_lock_list_add(*deferred, lock);
+}
+
+/* Locks the tables in the cluster.  Returns false if it has deferred that instead. */
+static bool
+lock_in_cluster(const List *relids, LOCKMODE mode)
+{
+	bool		defers = deferred != NULL && *deferred != NIL;
+	ListCell   *lc;
+
+	foreach(lc, deferred != NULL ? relids : NIL)
+		defers = defers || needs_request(lfirst_oid(lc), mode);
+	if (!defers)
+	{
+		mgrepl_table_lock_for_ddl(relids, mode);
+		return true;
+	}
+	foreach(lc, relids)
+		if (list_length(*deferred) <= MG_DDL_TABLES_MAX)
+			defer_lock(lfirst_oid(lc), mode);
+	return false;
+}
+
+List *
+mgrepl_ddl_defer_table_locks(void (*wait) (void *arg), void *arg)
+{
+	List	   *locks = NIL;
+
+	MG_ASSERT(deferred == NULL);
+	deferred = &locks;
+	PG_TRY();
+	{
+		wait(arg);
+	}
+	PG_FINALLY();
+	{
+		deferred = NULL;
+	}
+	PG_END_TRY();
+	return locks;
+}
+
+bool
+mgrepl_ddl_table_is_in_use(Oid relid, LOCKMODE mode)
+{
+	LOCKTAG		tag;
+	int			n_holders;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	pfree(GetLockConflicts(&tag, mode, &n_holders));
+	return n_holders > 0;
+}
+
 static void
 wait_for_users_of_all(const List *relids, LOCKMODE mode)
 {
 	ListCell   *lc;
 
-	mgrepl_table_lock_for_ddl(relids, mode);
+	if (!lock_in_cluster(relids, mode))
+		return;
 	foreach(lc, relids)
 	{
 		LOCKTAG		tag;
@@ -702,7 +773,7 @@ lock_described(RangeVar *name)
 	Oid			relid = RangeVarGetRelid(name, NoLock, true);
 
 	if (mgrepl_is_transparent() && is_own(relid))
-		mgrepl_table_lock_for_ddl(list_make1_oid(relid), ShareUpdateExclusiveLock);
+		(void) lock_in_cluster(list_make1_oid(relid), ShareUpdateExclusiveLock);
 }
 
 /* For a table's other parts, such as a trigger, PostgreSQL takes only ACCESS SHARE on the table. */

@@ -46,6 +46,16 @@ extern bool mgrepl_ddl_has_prepared(TransactionId xid);
  */
 extern void mgrepl_ddl_wait_for_tables(const DdlStatementType *type, Node *parsetree);
 
+/*
+ * Calls "wait", which uses the function above.  From the first table that needs a request in the
+ * cluster, tables are only listed, and neither locked nor waited for.  Returns that list of
+ * MgTableLock, in order and without duplicates.  It ends after MG_DDL_TABLES_MAX + 1 entries.
+ */
+extern List *mgrepl_ddl_defer_table_locks(void (*wait) (void *arg), void *arg);
+
+/* Does another transaction of this node hold a lock that conflicts with this one? */
+extern bool mgrepl_ddl_table_is_in_use(Oid relid, LOCKMODE mode);
+
 /* Locks the table in the cluster, and waits for this node's sessions that lock or write rows. */
 extern void mgrepl_ddl_wait_for_row_lockers(Oid relid);
 

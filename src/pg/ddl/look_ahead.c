@@ -33,6 +33,8 @@
 
 #define STATEMENTS_MAX	50		/* of a batch */
 
+StaticAssertDecl(STATEMENTS_MAX <= MG_DDL_TABLES_MAX, "a batch is locked with one request");
+
 /* The client's current query string, until MessageContext is reset */
 static struct
 {
@@ -46,9 +48,8 @@ typedef struct Batch
 {
 	const char *sql;
 	LOCKMODE	mode;
-	int			n_tables;
-	Oid			relids[STATEMENTS_MAX];
-	uint64		tables[STATEMENTS_MAX]; /* their keys in the lock service */
+	MgDdlLocks	locks;
+	Oid			relids[STATEMENTS_MAX]; /* of the tables in "locks" */
 	uint32		n_keys;
 	mg_key	   *keys;
 } Batch;
@@ -91,7 +92,7 @@ add_statement(Batch *batch, const RawStmt *raw)
 		return false;
 	if (mgrepl_holds_table(table, (mg_lock_mode) batch->mode))
 		return true;
-	for (int i = 0; i < batch->n_tables; i++)
+	for (int i = 0; i < batch->locks.n_tables; i++)
 		if (batch->relids[i] == relid)
 			return true;
 
@@ -103,8 +104,9 @@ add_statement(Batch *batch, const RawStmt *raw)
 	UnlockRelationOid(relid, AccessShareLock);
 	if (plan.what != DDL_REPLICATED || plan.wide || plan.everything)
 		return false;
-	batch->relids[batch->n_tables] = relid;
-	batch->tables[batch->n_tables++] = table;
+	batch->relids[batch->locks.n_tables] = relid;
+	batch->locks.modes[batch->locks.n_tables] = (mg_lock_mode) batch->mode;
+	batch->locks.tables[batch->locks.n_tables++] = table;
 	batch->keys = repalloc(batch->keys, (batch->n_keys + plan.n_reserve) * sizeof(mg_key));
 	memcpy(batch->keys + batch->n_keys, plan.reserve, plan.n_reserve * sizeof(mg_key));
 	batch->n_keys += plan.n_reserve;
@@ -116,12 +118,13 @@ static bool
 try_to_lock(Batch *batch)
 {
 	mg_keys_normalize(batch->keys, &batch->n_keys);
-	if (!mgrepl_hold_tables(batch->tables, batch->n_tables, (mg_lock_mode) batch->mode, false) ||
-		!mgrepl_ddl_try_keys(batch->keys, batch->n_keys) ||
+	batch->locks.keys = batch->keys;
+	batch->locks.n_keys = batch->n_keys;
+	if (!mgrepl_hold_for_ddl(&batch->locks) || !mgrepl_ddl_try_keys(batch->keys, batch->n_keys) ||
 		mgrepl_reserved_by_others(batch->keys, batch->n_keys))
 		return false;
 	mgrepl_reservation_make(batch->keys, batch->n_keys, true);
-	for (int i = 0; i < batch->n_tables; i++)
+	for (int i = 0; i < batch->locks.n_tables; i++)
 	{
 		mgrepl_strong_locks_note(batch->relids[i]);
 		if (!mgrepl_try_lock_relation(batch->relids[i], batch->mode))
@@ -140,7 +143,7 @@ lock_batch(void *arg)
 	batch->keys = palloc(sizeof(mg_key));
 	while (message.next < end && add_statement(batch, list_nth(message.statements, message.next)))
 		message.next++;
-	if (batch->n_tables > 1 && !try_to_lock(batch))
+	if (batch->locks.n_tables > 1 && !try_to_lock(batch))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("could not lock the tables of the next statements")));

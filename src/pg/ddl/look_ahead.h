@@ -1,8 +1,8 @@
 /*
  * pg/ddl/look_ahead.h - takes the locks of a query string's next statements together.
  *
- * A statement about a further table needs three round trips: for the table, for its keys, and for
- * the reservation.  Test frameworks send one for each table, such as DISABLE TRIGGER ALL.
+ * A statement about a further table needs two round trips: for its locks, and for the reservation.
+ * Test frameworks send one for each table, such as DISABLE TRIGGER ALL.
  *
  * This concerns only consecutive statements that change a flag of a table, and only if all of their
  * locks are free.  The transaction would have these locks a moment later in any case.  Each

@@ -725,7 +725,9 @@ plan_and_lock(const DdlCall *call, DdlPlan *plan)
 {
 	DdlQueue	queue = {
 		call->pstmt->utilityStmt, call->series && !mgrepl_ddl_later_step, call->locks_mark,
-		wait_for_tables, unconstify(DdlCall *, call)
+		wait_for_tables, unconstify(DdlCall *, call),
+		.may_combine = call->late_locks == NIL && !call->step &&
+		!mgrepl_ddl_finishes_detach(call->pstmt->utilityStmt)
 	};
 
 	for (int i = 0; i < REPLANS_MAX; i++)
@@ -905,21 +907,6 @@ choose_statement(DdlCall *one, const DdlCall *given)
 	}
 }
 
-static bool
-is_listed(const List *locks, const MgTableLock *lock)
-{
-	ListCell   *cell;
-
-	foreach(cell, locks)
-	{
-		const MgTableLock *listed = lfirst(cell);
-
-		if (listed->relid == lock->relid && listed->mode == lock->mode)
-			return true;
-	}
-	return false;
-}
-
 /*
  * If a busy table has ended the last try, the next one takes all of that try's locks before it
  * reserves its keys.  To take only the busy one would change PostgreSQL's order, and could cause a
@@ -934,8 +921,7 @@ note_late_locks(DdlCall *call)
 	if (!requests.refused)
 		return false;
 	foreach(cell, requests.locks)
-		if (!is_listed(call->late_locks, lfirst(cell)))
-			call->late_locks = lappend(call->late_locks, lfirst(cell));
+		call->late_locks = mgrepl_table_lock_list_add(call->late_locks, lfirst(cell));
 	requests = (MgTableRequests) {0};
 	return list_length(call->late_locks) > n_before;
 }

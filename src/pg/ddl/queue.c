@@ -3,6 +3,8 @@
  *
  * One server has neither the keys nor some of the table locks, so they should cause no deadlock.
  * A statement therefore releases its other new locks before a long wait for one of these.
+ *
+ * Usually nothing is busy, so a statement first tries to get all of its locks with one request.
  */
 #include "postgres.h"
 
@@ -13,6 +15,7 @@
 #include "storage/proc.h"
 #include "storage/sinval.h"
 #include "utils/acl.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 
 #include "pg/catalog/ddl_reach.h"
@@ -177,16 +180,17 @@ lock_next_within(Tables *tables, int ms)
 	return false;
 }
 
-/* A busy table comes first in the next attempt, which approaches the application's lock order. */
+/*
+ * Call when the tables that PostgreSQL will lock are locked.  A busy table comes first in the next
+ * attempt, which approaches the application's lock order.
+ */
 static void
-lock_tables(Tables tables)
+lock_further_tables(Tables tables)
 {
-	List	   *order;
+	List	   *order = lcons_oid(InvalidOid, further_tables(&tables));
 	int			ms = 2 * TABLE_STEP_MS;
 	int			at = 1;
 
-	lock_next(&tables);
-	order = lcons_oid(InvalidOid, further_tables(&tables));
 	while (at < list_length(order))
 	{
 		tables.next = list_nth_oid(order, at++);
@@ -201,14 +205,95 @@ lock_tables(Tables tables)
 	mgrepl_ddl_wait_for_snapshots(tables.queue->parsetree);
 }
 
+/* ---- tables and keys ---- */
+
+/* Adds the tables (MgTableLock) to the request.  Returns false if it cannot have one of them. */
+static bool
+add_tables(MgDdlLocks *request, const List *tables)
+{
+	ListCell   *cell;
+
+	if (list_length(tables) > MG_DDL_TABLES_MAX)
+		return false;
+	foreach(cell, tables)
+	{
+		const MgTableLock *lock = lfirst(cell);
+		uint64		key = mgrepl_table_lock_key(lock->relid);
+
+		if (lock->mode <= RowExclusiveLock)
+			return false;
+		if (key == 0)
+			continue;
+		request->tables[request->n_tables] = key;
+		request->modes[request->n_tables++] = (mg_lock_mode) lock->mode;
+	}
+	return true;
+}
+
+static bool
+has_local_users(const List *tables)
+{
+	ListCell   *cell;
+
+	foreach(cell, tables)
+	{
+		const MgTableLock *lock = lfirst(cell);
+
+		if (mgrepl_ddl_table_is_in_use(lock->relid, lock->mode))
+			return true;
+	}
+	return false;
+}
+
+/*
+ * Locks the named tables (MgTableLock) and the keys with one request.  Returns false if the
+ * statement must take them one after another, because it has more to wait for.
+ *
+ * The request waits only for a sole table, which the statement would wait for first in any case.
+ * After a failure, that table is the only new lock that can remain.
+ */
+static bool
+lock_together(const DdlQueue *queue, DdlPlan *plan, const List *named)
+{
+	uint32		mark = mgrepl_held_locks_mark();
+	MgDdlLocks	request = {
+		.waits_for_tables = list_length(named) == 1,.keys = plan->keys,.n_keys = plan->n_keys
+	};
+
+	if (!add_tables(&request, named) || !mgrepl_hold_for_ddl(&request))
+		return false;
+	plan->locks_mark = request.keys_mark;
+
+	/* After a change of the catalogs, the statement can need other tables. */
+	AcceptInvalidationMessages();
+	if (plan->invalidations == SharedInvalidMessageCounter && !has_local_users(named) &&
+		further_tables(&(Tables) {queue, plan, InvalidOid}) == NIL &&
+		mgrepl_ddl_try_keys(plan->keys, plan->n_keys))
+		return true;
+	mgrepl_held_locks_release_to(request.waits_for_tables ? request.keys_mark : mark);
+	return false;
+}
+
 void
 mgrepl_ddl_queue(const DdlQueue *queue, DdlPlan *plan)
 {
+	bool		has_named = false;
+
+	if (queue->may_combine)
+	{
+		List	   *deferred = mgrepl_ddl_defer_table_locks(queue->lock_named, queue->arg);
+
+		if (deferred != NIL && lock_together(queue, plan, deferred))
+			return;
+		has_named = deferred == NIL;
+	}
 	for (int restarts = 0;; restarts++)
 	{
 		bool		has_tables;
 
-		lock_tables((Tables) {queue, plan, InvalidOid});
+		if (restarts > 0 || !has_named)
+			queue->lock_named(queue->arg);
+		lock_further_tables((Tables) {queue, plan, InvalidOid});
 		plan->locks_mark = mgrepl_held_locks_mark();
 		if (mgrepl_ddl_try_keys(plan->keys, plan->n_keys))
 			return;

@@ -20,6 +20,7 @@ typedef struct DdlQueue
 	uint32		locks_mark;		/* mgrepl_held_locks_mark() at the statement's start */
 	void		(*lock_named) (void *arg);	/* the tables that PostgreSQL will lock */
 	void	   *arg;
+	bool		may_combine;	/* one request may lock those tables and the keys */
 } DdlQueue;
 
 /*

@@ -347,24 +347,28 @@ mgrepl_hold_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode, bool wait)
 	return mgrepl_lock_check_result(mgrepl_lock_list_request(&list), kind);
 }
 
-bool
-mgrepl_hold_tables(const uint64 *tables, int n, mg_lock_mode mode, bool wait)
+static void
+add_strong_lock(MgLockList *list, uint64 table, mg_lock_mode mode, bool wait)
+{
+	MG_ASSERT(mode > MG_LOCK_ROW_EXCLUSIVE);
+	mgrepl_lock_fence_check();
+	list->table = enter_table(table);
+	if (!covers(list->table, mode))
+		mgrepl_lock_list_add(list, list->table, mode, wait);
+}
+
+void
+mgrepl_hold_tables(const uint64 *tables, int n, mg_lock_mode mode)
 {
 	MgLockList	list;
 
-	MG_ASSERT(mode > MG_LOCK_ROW_EXCLUSIVE);
 	list.n = 0;
 	for (int i = 0; i < n; i++)
 	{
-		mgrepl_lock_fence_check();
-		list.table = enter_table(tables[i]);
-		if (!covers(list.table, mode))
-			mgrepl_lock_list_add(&list, list.table, mode, wait);
-		if ((list.n == MG_LOCK_REQUEST_MAX || i == n - 1) &&
-			!mgrepl_lock_check_result(mgrepl_lock_list_request(&list), MG_LOCK_TABLE))
-			return false;
+		add_strong_lock(&list, tables[i], mode, true);
+		if (list.n == MG_LOCK_REQUEST_MAX || i == n - 1)
+			(void) mgrepl_lock_check_result(mgrepl_lock_list_request(&list), MG_LOCK_TABLE);
 	}
-	return true;
 }
 
 void
@@ -482,46 +486,73 @@ mgrepl_held_locks_check(void)
 /* ---- the keys of DDL ---- */
 
 /* No row's key has the lowest bit set. */
-static bool
-request_definitions(const mg_key *wanted, uint32 n, bool wait)
+static void
+add_definition(MgLockList *list, mg_key wanted, bool wait)
 {
-	MgLockList	list;
+	MgHeldKey  *key = mgrepl_held_enter((MgLockName) {mg_key_get_hash(wanted) | 1, MG_LOCK_ROW, 0});
 
-	list.n = 0;
-	list.table = enter_table(MG_LOCK_DEFINITIONS);
-	for (uint32 i = 0; i < n; i++)
-	{
-		MgLockName	name = {mg_key_get_hash(wanted[i]) | 1, MG_LOCK_ROW, 0};
-		MgHeldKey  *key = mgrepl_held_enter(name);
-
-		if (!mgrepl_held_at_least(key, mg_lock_mode_of_row(wanted[i])))
-			mgrepl_lock_list_add(&list, key, mg_lock_mode_of_row(wanted[i]), wait);
-		if ((list.n == MG_LOCK_REQUEST_MAX || i == n - 1) &&
-			!mgrepl_lock_check_result(mgrepl_lock_list_request(&list), MG_LOCK_ROW))
-			return false;
-	}
-	return true;
+	if (mgrepl_held_at_least(key, mg_lock_mode_of_row(wanted)))
+		return;
+	list->table = enter_table(MG_LOCK_DEFINITIONS);
+	mgrepl_lock_list_add(list, key, mg_lock_mode_of_row(wanted), wait);
 }
 
-bool
-mgrepl_hold_definitions(const mg_key *wanted, uint32 n, bool wait)
+/* Sends the request with the time limit of DDL.  Raises the error for a deadlock. */
+static MgLockResult
+request_for_ddl(MgLockList *list)
 {
-	uint32		mark = mgrepl_held_stack_mark();
-	volatile bool granted = false;
+	volatile MgLockResult result = MG_LOCK_RESULT_GRANTED;
 
+	if (list->n == 0)
+		return result;
 	mgrepl_lock_wait_limit_ms = mgrepl_ddl_wait_limit_ms();
 	PG_TRY();
 	{
-		granted = request_definitions(wanted, n, wait);
+		result = mgrepl_lock_list_request(list);
 	}
 	PG_FINALLY();
 	{
 		mgrepl_lock_wait_limit_ms = 0;
 	}
 	PG_END_TRY();
-	if (!granted)
-		pop_to(mark);
-	return granted;
+	(void) mgrepl_lock_check_result(result, MG_LOCK_ROW);
+	return result;
+}
+
+bool
+mgrepl_hold_definitions(const mg_key *wanted, uint32 n, bool wait)
+{
+	uint32		mark = mgrepl_held_stack_mark();
+	MgLockList	list;
+
+	list.n = 0;
+	for (uint32 i = 0; i < n; i++)
+	{
+		add_definition(&list, wanted[i], wait);
+		if ((list.n == MG_LOCK_REQUEST_MAX || i == n - 1) &&
+			request_for_ddl(&list) == MG_LOCK_RESULT_BUSY)
+		{
+			pop_to(mark);
+			return false;
+		}
+	}
+	return true;
+}
+
+bool
+mgrepl_hold_for_ddl(MgDdlLocks *locks)
+{
+	MgLockList	list;
+
+	if (locks->n_tables + locks->n_keys > MG_LOCK_REQUEST_MAX)
+		return false;
+	list.n = 0;
+	for (int i = 0; i < locks->n_tables; i++)
+		add_strong_lock(&list, locks->tables[i], locks->modes[i], locks->waits_for_tables);
+	locks->keys_mark = mgrepl_held_stack_mark() + list.n;
+	for (uint32 i = 0; i < locks->n_keys; i++)
+		add_definition(&list, locks->keys[i], false);
+	return request_for_ddl(&list) == MG_LOCK_RESULT_GRANTED;
 }
 
 /* A shared key would lead to further holders, for which the caller need not wait. */

@@ -74,11 +74,8 @@ extern bool mgrepl_holds_value(const mg_row_key *value);
 /* Locks a table or an advisory key.  Unless "wait", returns false if another node holds it. */
 extern bool mgrepl_hold_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode, bool wait);
 
-/*
- * Locks the tables in this order, with few requests.  The mode must be a strong one.  Unless
- * "wait", returns false if another node holds one; earlier ones may then be locked.
- */
-extern bool mgrepl_hold_tables(const uint64 *tables, int n, mg_lock_mode mode, bool wait);
+/* Locks the tables in this order, with few requests.  The mode must be a strong one. */
+extern void mgrepl_hold_tables(const uint64 *tables, int n, mg_lock_mode mode);
 
 /* Takes a weak table lock if that needs no request.  Never waits. */
 extern void mgrepl_hold_table_if_free(uint64 table, mg_lock_mode mode);
@@ -95,6 +92,26 @@ extern void mgrepl_await_lockers(uint64 table, mg_lock_mode mode);
  * "wait", returns false and takes none if another node holds one.
  */
 extern bool mgrepl_hold_definitions(const mg_key *keys, uint32 n, bool wait);
+
+#define MG_DDL_TABLES_MAX	64
+
+/* The locks of one request for DDL.  No table may be listed twice in one mode. */
+typedef struct MgDdlLocks
+{
+	int			n_tables;
+	uint64		tables[MG_DDL_TABLES_MAX];
+	mg_lock_mode modes[MG_DDL_TABLES_MAX];	/* strong ones */
+	bool		waits_for_tables;
+	const mg_key *keys;			/* normalized, as for mgrepl_hold_definitions() */
+	uint32		n_keys;
+	uint32		keys_mark;		/* output: the mark between the tables and the keys */
+} MgDdlLocks;
+
+/*
+ * Locks the tables and then the keys, with one request.  Never waits for a key.  Returns false and
+ * takes nothing if a lock is busy, or if there are too many for a request.
+ */
+extern bool mgrepl_hold_for_ddl(MgDdlLocks *locks);
 
 /* Waits for the transparent DDL of another node, if any, that has reserved this key. */
 extern void mgrepl_await_reserver(mg_key reserved);

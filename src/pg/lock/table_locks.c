@@ -117,7 +117,7 @@ lock_all(const List *relids, LOCKMODE mode)
 			(void) mgrepl_hold_lock(MG_LOCK_TABLE, key, (mg_lock_mode) mode, true);
 	}
 	if (n > 0)
-		(void) mgrepl_hold_tables(keys, n, (mg_lock_mode) mode, true);
+		mgrepl_hold_tables(keys, n, (mg_lock_mode) mode);
 	pfree(keys);
 }
 
@@ -134,6 +134,21 @@ mgrepl_table_lock_for_ddl(const List *relids, LOCKMODE mode)
 		mgrepl_lock_wait_limit_ms = 0;
 	}
 	PG_END_TRY();
+}
+
+List *
+mgrepl_table_lock_list_add(List *locks, MgTableLock *lock)
+{
+	ListCell   *cell;
+
+	foreach(cell, locks)
+	{
+		const MgTableLock *listed = lfirst(cell);
+
+		if (listed->relid == lock->relid && listed->mode == lock->mode)
+			return locks;
+	}
+	return lappend(locks, lock);
 }
 
 /* ---- before each local lock ---- */

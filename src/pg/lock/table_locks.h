@@ -43,6 +43,9 @@ typedef struct MgTableLock
 	LOCKMODE	mode;
 } MgTableLock;
 
+/* Appends the lock to a list of MgTableLock, unless that has an equal one. */
+extern List *mgrepl_table_lock_list_add(List *locks, MgTableLock *lock);
+
 typedef struct MgTableRequests
 {
 	List	   *locks;			/* MgTableLock, in order; in TopTransactionContext */
