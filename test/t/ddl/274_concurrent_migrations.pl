@@ -97,8 +97,9 @@ is(state_of($far->run('SET lock_timeout = 100; DROP TABLE gen')), '55P03', 'an o
 must($far, 'RESET lock_timeout');
 must($one, 'COMMIT');
 
-must($one, 'BEGIN; CREATE INDEX ON a (b_c)');
-start_waiting($far, 'CREATE INDEX ON a_b (c)');
+# The name of an index on an expression is known only after the statement.
+must($one, 'BEGIN; CREATE INDEX ON a (b_c, abs(b_c))');
+start_waiting($far, 'CREATE INDEX ON a_b (c, abs(c))');
 $c->wait_sql(1, q{SELECT count(*) FROM mgrepl.locks WHERE locktype = 'object' AND NOT granted}, 1);
 must($one, 'COMMIT');
 is(state_of($far->finish), '40001', 'of two equal generated names, the later one fails');

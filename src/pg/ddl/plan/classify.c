@@ -14,6 +14,7 @@
 #include "pg/ddl/plan/classify.h"
 #include "pg/ddl/plan/databases.h"
 #include "pg/ddl/plan/name_keys.h"
+#include "pg/ddl/plan/new_names.h"
 #include "pg/ddl/plan/objects.h"
 #include "pg/ddl/plan/operator_keys.h"
 #include "pg/ddl/plan/owned_keys.h"
@@ -219,6 +220,7 @@ classify(DdlPlan *plan, Node *parsetree)
 		add_keys_across_databases(plan, type, parsetree);
 		mg_keys_normalize(plan->keys, &plan->n_keys);
 		mgrepl_ddl_choose_reserved(plan);
+		mgrepl_ddl_take_new_names(plan, parsetree);
 	}
 }
 
