@@ -157,15 +157,16 @@ plan_once(void *arg)
 }
 
 /*
- * Does the plan depend on the catalogs alone?  A transaction's first statement, which includes
- * every CONCURRENTLY command, is always planned again.
+ * Does the plan depend on the catalogs alone?  A CONCURRENTLY command is always planned again,
+ * because its steps have to be checked too.
  */
 static bool
-may_reuse_plan(const Node *stmt)
+may_reuse_plan(Node *stmt)
 {
-	return mgrepl_reservation_for_statement() &&
-		(IsA(stmt, AlterTableStmt) || IsA(stmt, CreateStmt) || IsA(stmt, IndexStmt) ||
-		 IsA(stmt, CreateTrigStmt) || IsA(stmt, AlterSeqStmt));
+	return (IsA(stmt, AlterTableStmt) || IsA(stmt, CreateStmt) || IsA(stmt, IndexStmt) ||
+			IsA(stmt, CreateTrigStmt) || IsA(stmt, CreateSeqStmt) || IsA(stmt, AlterSeqStmt) ||
+			IsA(stmt, ViewStmt)) &&
+		!mgrepl_ddl_is_concurrent(stmt) && !mgrepl_ddl_later_step;
 }
 
 /* Call AcceptInvalidationMessages() first.  Every commit that changes a catalog sends one. */
@@ -824,8 +825,8 @@ reserve_and_run(const DdlCall *given, const DdlCall *call, DdlPlan *plan, const 
 {
 	Node	   *parsetree = call->pstmt->utilityStmt;
 	bool		first = !mgrepl_reservation_exists();
-	DdlPlan		again;
-	DdlCall		named;
+	DdlPlan		again = *plan;
+	DdlCall		named = *call;
 
 	MG_ASSERT(plan->what == DDL_REPLICATED && plan->n_keys > 0);
 
@@ -841,22 +842,24 @@ reserve_and_run(const DdlCall *given, const DdlCall *call, DdlPlan *plan, const 
 
 	/* What was committed while we waited must be seen, whatever the isolation level. */
 	AcceptInvalidationMessages();
-	if (is_current(plan))
-		return run_without_timeout(call, plan, sql);
-	mgrepl_ddl_forget_operators(parsetree);
-	require_granted(call);
-	PushActiveSnapshot(GetLatestSnapshot());
-	named = call_with_schemas(call);
-	PopActiveSnapshot();
-	if (!try_to_plan(&again, &named, first))
-		return give_back(plan, call);
-	if (!same_keys(plan, &again) || mgrepl_ddl_takes_steps(given->pstmt->utilityStmt) != call->step)
+	if (!is_current(plan) || mgrepl_ddl_is_concurrent(given->pstmt->utilityStmt))
 	{
-		if (first)
-			mgrepl_reservation_release();
-		mgrepl_ddl_unlock_keys(plan, call->series);
-		*plan = again;
-		return TRY_CHANGED;
+		mgrepl_ddl_forget_operators(parsetree);
+		require_granted(call);
+		PushActiveSnapshot(GetLatestSnapshot());
+		named = call_with_schemas(call);
+		PopActiveSnapshot();
+		if (!try_to_plan(&again, &named, first))
+			return give_back(plan, call);
+		if (!same_keys(plan, &again) ||
+			mgrepl_ddl_takes_steps(given->pstmt->utilityStmt) != call->step)
+		{
+			if (first)
+				mgrepl_reservation_release();
+			mgrepl_ddl_unlock_keys(plan, call->series);
+			*plan = again;
+			return TRY_CHANGED;
+		}
 	}
 
 	/*
