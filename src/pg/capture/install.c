@@ -203,8 +203,9 @@ mgrepl_capture_keep_firing(Oid trigger)
 		CommandCounterIncrement();
 		form->tgenabled = TRIGGER_FIRES_ALWAYS;
 		mgrepl_catalog_update(triggers, &tuple->t_self, tuple);
+
+		/* ALTER TABLE increments the command counter after each subcommand. */
 		CacheInvalidateRelcacheByRelid(form->tgrelid);
-		CommandCounterIncrement();
 	}
 	table_close(triggers, RowExclusiveLock);
 }

@@ -264,7 +264,9 @@ mgrepl_ddl_object_access(ObjectAccessType access, Oid class, Oid object, int sub
 		mgrepl_digest_note(class, object, subid, access == OAT_POST_CREATE);
 	if (access == OAT_DROP)
 		mgrepl_changes_note_drop(class, object, subid);
-	if ((access == OAT_POST_CREATE || access == OAT_POST_ALTER) &&
+
+	/* Enabling, disabling or renaming a trigger adds no dependency. */
+	if ((access == OAT_POST_CREATE || (access == OAT_POST_ALTER && class != TriggerRelationId)) &&
 		(mgrepl_is_applier ? mgrepl_ddl_travelling != NULL : mgrepl_ddl_inside.travels))
 		mgrepl_ddl_note_defined(class, object, subid);
 	if (class == TriggerRelationId && access == OAT_POST_ALTER && (mgrepl_is_applier || mgrepl_ddl_inside.travels))

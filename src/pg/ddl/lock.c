@@ -38,6 +38,7 @@
 #include "storage/sinvaladt.h"
 #include "utils/acl.h"
 #include "utils/lsyscache.h"
+#include "utils/resowner.h"
 #include "utils/snapmgr.h"
 
 #include "core/writeset.h"
@@ -97,30 +98,40 @@ set_sharer_tag(LOCKTAG *tag, mg_key key, PGPROC *sharer)
 	tag->locktag_field4 = SHARER_MARK;
 }
 
+/*
+ * These locks belong to the (sub)transaction at once.  If the statement's portal had that many,
+ * PostgreSQL would search all locks of the transaction to pass them on.
+ */
 static bool
 acquire_key(mg_key key, LOCKMODE mode, bool wait)
 {
+	ResourceOwner caller = CurrentResourceOwner;
 	LOCKTAG		tag;
+	bool		acquired;
 
+	CurrentResourceOwner = CurTransactionResourceOwner;
 	set_tag(&tag, key);
-	if (LockAcquire(&tag, mode, false, !wait) == LOCKACQUIRE_NOT_AVAIL)
-		return false;
+	acquired = LockAcquire(&tag, mode, false, !wait) != LOCKACQUIRE_NOT_AVAIL;
 	set_sharer_tag(&tag, key, MyProc);
-	if (mode == AccessShareLock)
+	if (acquired && mode == AccessShareLock)
 		(void) LockAcquire(&tag, ExclusiveLock, false, false);
-	return true;
+	CurrentResourceOwner = caller;
+	return acquired;
 }
 
 static void
 release_key(mg_key key, LOCKMODE mode)
 {
+	ResourceOwner caller = CurrentResourceOwner;
 	LOCKTAG		tag;
 
+	CurrentResourceOwner = CurTransactionResourceOwner;
 	set_tag(&tag, key);
 	(void) LockRelease(&tag, mode, false);
 	set_sharer_tag(&tag, key, MyProc);
 	if (mode == AccessShareLock)
 		(void) LockRelease(&tag, ExclusiveLock, false);
+	CurrentResourceOwner = caller;
 }
 
 /* Returns false if there was nothing to wait for. */

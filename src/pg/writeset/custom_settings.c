@@ -179,7 +179,8 @@ has_read(const Scope *scope, const char *name)
 static bool
 is_placeholder(const char *name)
 {
-	return (GetConfigOptionFlags(name, true) & GUC_CUSTOM_PLACEHOLDER) != 0;
+	return strchr(name, '.') != NULL &&
+		(GetConfigOptionFlags(name, true) & GUC_CUSTOM_PLACEHOLDER) != 0;
 }
 
 void
