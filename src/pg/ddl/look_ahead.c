@@ -10,6 +10,7 @@
 #include "miscadmin.h"
 #include "parser/parser.h"
 #include "storage/lmgr.h"
+#include "storage/sinval.h"
 #include "tcop/tcopprot.h"
 #include "utils/acl.h"
 #include "utils/evtcache.h"
@@ -35,12 +36,21 @@
 
 StaticAssertDecl(STATEMENTS_MAX <= MG_DDL_TABLES_MAX, "a batch is locked with one request");
 
+/* The plan of a batch's first statement about some table */
+typedef struct Planned
+{
+	const RawStmt *raw;
+	DdlPlan		plan;
+} Planned;
+
 /* The client's current query string, until MessageContext is reset */
 static struct
 {
 	bool		is_parsed;
 	List	   *statements;		/* of RawStmt */
 	int			next;			/* the first one that has neither run nor been in a batch */
+	MemoryContext batch_context;	/* holds the last batch */
+	List	   *planned;		/* of Planned, for that batch */
 	MemoryContextCallback on_reset;
 }			message;
 
@@ -58,6 +68,7 @@ static void
 forget_message(void *arg)
 {
 	message.is_parsed = false;
+	message.planned = NIL;
 }
 
 static void
@@ -67,6 +78,8 @@ parse_message(const char *sql)
 
 	message.statements = mgrepl_ddl_parse_silently(sql, MgStandardStrings);
 	MemoryContextSwitchTo(caller);
+	message.batch_context = AllocSetContextCreate(MessageContext, "mgrepl DDL batch",
+												  ALLOCSET_DEFAULT_SIZES);
 	message.next = 0;
 	message.is_parsed = true;
 	message.on_reset.func = forget_message;
@@ -79,7 +92,8 @@ add_statement(Batch *batch, const RawStmt *raw)
 {
 	const AlterTableStmt *stmt = (const AlterTableStmt *) raw->stmt;
 	const char *text = batch->sql + raw->stmt_location;
-	DdlPlan		plan = {0};
+	Planned    *planned;
+	DdlPlan    *plan;
 	Oid			relid;
 	uint64		table;
 
@@ -99,17 +113,21 @@ add_statement(Batch *batch, const RawStmt *raw)
 	/* The plan would wait for this lock. */
 	if (!mgrepl_try_lock_relation(relid, AccessShareLock))
 		return false;
-	mgrepl_ddl_make_plan(&plan, raw->stmt, batch->sql,
+	planned = palloc(sizeof(Planned));
+	*planned = (Planned) {raw, {.invalidations = SharedInvalidMessageCounter}};
+	plan = &planned->plan;
+	mgrepl_ddl_make_plan(plan, raw->stmt, batch->sql,
 						 raw->stmt_len > 0 ? pnstrdup(text, raw->stmt_len) : text);
 	UnlockRelationOid(relid, AccessShareLock);
-	if (plan.what != DDL_REPLICATED || plan.wide || plan.everything)
+	if (plan->what != DDL_REPLICATED || plan->wide || plan->everything)
 		return false;
+	message.planned = lappend(message.planned, planned);
 	batch->relids[batch->locks.n_tables] = relid;
 	batch->locks.modes[batch->locks.n_tables] = (mg_lock_mode) batch->mode;
 	batch->locks.tables[batch->locks.n_tables++] = table;
-	batch->keys = repalloc(batch->keys, (batch->n_keys + plan.n_reserve) * sizeof(mg_key));
-	memcpy(batch->keys + batch->n_keys, plan.reserve, plan.n_reserve * sizeof(mg_key));
-	batch->n_keys += plan.n_reserve;
+	batch->keys = repalloc(batch->keys, (batch->n_keys + plan->n_reserve) * sizeof(mg_key));
+	memcpy(batch->keys + batch->n_keys, plan->reserve, plan->n_reserve * sizeof(mg_key));
+	batch->n_keys += plan->n_reserve;
 	return true;
 }
 
@@ -123,6 +141,7 @@ try_to_lock(Batch *batch)
 	if (!mgrepl_hold_for_ddl(&batch->locks) || !mgrepl_ddl_try_keys(batch->keys, batch->n_keys) ||
 		mgrepl_reserved_by_others(batch->keys, batch->n_keys))
 		return false;
+	mgrepl_reservation_set_queued(true);
 	mgrepl_reservation_make(batch->keys, batch->n_keys, true);
 	for (int i = 0; i < batch->locks.n_tables; i++)
 	{
@@ -149,35 +168,70 @@ lock_batch(void *arg)
 				 errmsg("could not lock the tables of the next statements")));
 }
 
-/* Advances past the statement at this location.  Returns false if the last batch goes beyond it. */
+/* Advances to the statement at this location.  Returns false if it is in the last batch. */
 static bool
-advance_past(int location)
+advance_to(int location)
 {
-	while (message.next < list_length(message.statements) &&
-		   list_nth_node(RawStmt, message.statements, message.next)->stmt_location <= location)
-		message.next++;
-	return message.next > 0 && message.next < list_length(message.statements) &&
-		list_nth_node(RawStmt, message.statements, message.next - 1)->stmt_location == location;
+	for (; message.next < list_length(message.statements); message.next++)
+	{
+		int			at = list_nth_node(RawStmt, message.statements, message.next)->stmt_location;
+
+		if (at >= location)
+			return at == location;
+	}
+	return false;
+}
+
+static bool
+is_in_message(const DdlCall *call)
+{
+	return MyBackendType == B_BACKEND && call->context == PROCESS_UTILITY_TOPLEVEL &&
+		call->query_string == debug_query_string;
 }
 
 /* An event trigger could take any time.  A statement reports its own errors when it runs. */
 void
-mgrepl_ddl_look_ahead(const DdlCall *done)
+mgrepl_ddl_look_ahead(const DdlCall *call)
 {
-	Batch		batch = {.sql = done->query_string};
+	Batch		batch = {.sql = call->query_string};
+	MemoryContext caller;
 	ErrorData  *error;
 
-	if (MyBackendType != B_BACKEND || done->context != PROCESS_UTILITY_TOPLEVEL || !done->series ||
-		done->query_string != debug_query_string ||
-		!mgrepl_ddl_sets_flags(done->pstmt->utilityStmt) ||
+	if (!is_in_message(call) || !call->series || !mgrepl_ddl_sets_flags(call->pstmt->utilityStmt) ||
 		EventCacheLookup(EVT_DDLCommandStart) != NIL || EventCacheLookup(EVT_DDLCommandEnd) != NIL)
 		return;
 	if (!message.is_parsed)
-		parse_message(done->query_string);
-	if (!advance_past(done->pstmt->stmt_location))
+		parse_message(call->query_string);
+	if (!advance_to(call->pstmt->stmt_location) ||
+		message.next == list_length(message.statements) - 1)
 		return;
-	batch.mode = AlterTableGetLockLevel(castNode(AlterTableStmt, done->pstmt->utilityStmt)->cmds);
+	batch.mode = AlterTableGetLockLevel(castNode(AlterTableStmt, call->pstmt->utilityStmt)->cmds);
+	message.planned = NIL;
+	MemoryContextReset(message.batch_context);
+	caller = MemoryContextSwitchTo(message.batch_context);
 	error = mgrepl_try(lock_batch, &batch);
+	MemoryContextSwitchTo(caller);
 	if (error != NULL && mgrepl_ddl_may_pass(error))
 		mgrepl_rethrow(error);
+}
+
+/* Since such a plan was made, the transaction has only set flags, on which no plan depends. */
+bool
+mgrepl_ddl_take_batch_plan(const DdlCall *call, DdlPlan *plan)
+{
+	ListCell   *cell;
+
+	foreach(cell, is_in_message(call) ? message.planned : NIL)
+	{
+		const Planned *planned = lfirst(cell);
+
+		if (planned->raw->stmt_location == call->pstmt->stmt_location &&
+			planned->plan.invalidations == SharedInvalidMessageCounter &&
+			equal(planned->raw->stmt, call->pstmt->utilityStmt))
+		{
+			*plan = planned->plan;
+			return true;
+		}
+	}
+	return false;
 }

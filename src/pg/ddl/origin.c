@@ -192,7 +192,8 @@ make_plan(DdlPlan *plan, const DdlCall *call)
 		planning.text = statement_text(call);
 		if (may_reuse_plan(parsetree))
 			mgrepl_ddl_forget_operators(parsetree);
-		look_without_locks(plan_once, &planning);
+		if (!mgrepl_ddl_take_batch_plan(call, plan))
+			look_without_locks(plan_once, &planning);
 		plan->is_reusable = may_reuse_plan(parsetree);
 	}
 	else
@@ -965,6 +966,8 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 	sql = mgrepl_ddl_require_files(parsetree, sql);
 	mgrepl_ddl_require_free_roles(parsetree);
 	mgrepl_database_require_unused(parsetree);
+	if (plan->queues)
+		mgrepl_ddl_look_ahead(call);
 	one.locks_mark = mgrepl_held_locks_mark();
 
 	/* A commit record carries the position, also if the statement finds nothing to do. */
@@ -1001,8 +1004,6 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 	if (mgrepl_in_database())
 		mgrepl_ddl_require_no_temporary(parsetree);
 	mgrepl_ddl_early_note_end();
-	if (plan->queues)
-		mgrepl_ddl_look_ahead(call);
 	if (one.step)
 		mgrepl_ddl_finish_steps(parsetree);
 	if (IsA(parsetree, CreatedbStmt))
