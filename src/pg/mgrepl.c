@@ -38,6 +38,7 @@
 #include "pg/followers/subscriber.h"
 #include "pg/groups/groups.h"
 #include "pg/groups/reads/statement.h"
+#include "pg/groups/schema/keys_once.h"
 #include "pg/groups/schema/pause.h"
 #include "pg/hooks/heap.h"
 #include "pg/hooks/hooks.h"
@@ -139,6 +140,7 @@ _PG_init(void)
 	mgrepl_group_reads_install();
 	mgrepl_checkpoint_define();
 	mgrepl_pause_define();
+	mgrepl_keys_once_define();
 	mgrepl_served_define();
 	mgrepl_unlogged_define();
 	mgrepl_defaults_define();

@@ -49,6 +49,7 @@
 #include "pg/groups/schema/ddl.h"
 #include "pg/groups/schema/export.h"
 #include "pg/groups/schema/keys.h"
+#include "pg/groups/schema/keys_once.h"
 #include "pg/groups/schema/matview.h"
 #include "pg/hooks/compare_functions.h"
 #include "pg/hooks/hooks.h"
@@ -332,6 +333,7 @@ on_executor_start(QueryDesc *query, int flags)
 		mgrepl_lock_ahead_watch(query);
 	}
 	mgrepl_on_conflict_watch(query);
+	mgrepl_keys_once_watch(query);
 }
 
 /* Separate from its caller, so that no variable is modified inside PG_TRY. */
