@@ -3,7 +3,7 @@
 SQL_PARTS = $(addprefix src/sql/,mgrepl.sql check.sql local.sql voters.sql turn.sql admission.sql rotate.sql identity.sql token.sql health.sql conditions.sql databases.sql settings.sql advice.sql skipped.sql verify.sql locks.sql sessions.sql slots.sql conflicts.sql)
 SQL_PARTS += src/sql/statistics.sql
 SQL_PARTS += $(addprefix src/pg/groups/,query.sql map.sql resolve.sql history.sql checkpoint.sql monitor/deadlock.sql monitor.sql)
-SQL_PARTS += $(addprefix src/pg/groups/schema/,dependents.sql convert.sql reference.sql move.sql move_copy.sql move_progress.sql convert_online.sql foreign_keys.sql objects.sql concurrent.sql ddl.sql)
+SQL_PARTS += $(addprefix src/pg/groups/schema/,dependents.sql convert.sql send_rows.sql reference.sql move.sql move_copy.sql move_progress.sql convert_online.sql foreign_keys.sql objects.sql concurrent.sql ddl.sql)
 SQL_PARTS += src/pg/groups/monitor/group_conditions.sql
 SQL_PARTS += src/sql/rights.sql
 

@@ -378,7 +378,8 @@ BEGIN
         PERFORM mgrepl.create_group_schema(part.table_name, name) WHERE part.step = 1;
         PERFORM mgrepl.group_query(name, part.head || part.tail, true);
         IF part.step = 1 AND part.table_name IN (TABLE mgrepl.reference_tables) THEN
-            PERFORM mgrepl.fill_reference(part.table_name, name);
+            PERFORM mgrepl.convert_send_rows(part.table_name, NULL, ARRAY[name],
+                ARRAY[part.table_name::text]);
         END IF;
     END LOOP;
 END $$;

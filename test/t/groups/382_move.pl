@@ -35,6 +35,9 @@ $q->sql(1, qq{
 	INSERT INTO history SELECT nullif(id, 1), 1, '{"a":  1}', '2020-01-02', 1 / 3::float8
 	FROM owner, generate_series(1, 2)}));
 
+# The copy must take several steps.
+$q->sql(1, 'CREATE OR REPLACE FUNCTION mgrepl.move_copy_bytes(source text, target text) RETURNS bigint RETURN 1000000');
+
 sub home  { return $q->sql(1, 'SELECT DISTINCT group_name FROM mgrepl.shards WHERE shard = 0'); }
 sub other { return home() eq 'a' ? 'b' : 'a'; }
 sub call  { my ($group) = @_; return "CALL mgrepl.move_shard('owner', 0, '$group')"; }

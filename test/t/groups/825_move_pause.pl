@@ -16,7 +16,7 @@ $q->sql(1, q{
 	CREATE TABLE entry (account int REFERENCES account, id int, note text, PRIMARY KEY (account, id));
 	SELECT mgrepl.shard_table('account', 'id', shards => 3);
 	INSERT INTO account SELECT generate_series(1, 30), 0;
-	INSERT INTO entry SELECT id, g, repeat('"\\', 500) FROM account, generate_series(1, 200) g});
+	INSERT INTO entry SELECT id, g, repeat('"\\', 2500) FROM account, generate_series(1, 200) g});
 
 # The back-off would grow to 5 s with the obstacles below.  Test 826 keeps the real one.
 $q->sql(1, 'CREATE OR REPLACE FUNCTION mgrepl.move_back_off(retries integer) RETURNS integer RETURN 1');

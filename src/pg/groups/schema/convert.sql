@@ -395,14 +395,6 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION mgrepl.convert_replace IS 'internal: replaces tables by their staged tables';
 
-CREATE FUNCTION mgrepl.convert_copy_all(tbl regclass) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-    PERFORM mgrepl.convert_query(tbl, format('INSERT INTO %s (%s) SELECT %2$s FROM %3$s',
-        mgrepl.convert_staged_name(tbl::text), mgrepl.stored_columns(tbl), tbl));
-END $$;
-COMMENT ON FUNCTION mgrepl.convert_copy_all IS 'internal: fills the staged table of a locked one';
-
 CREATE FUNCTION mgrepl.convert_at_once(tbl regclass, key text, shards integer,
     colocate_with regclass, cascade boolean, actor regrole) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -420,7 +412,11 @@ BEGIN
     schemas := string_agg(s, ',') FROM mgrepl.convert_schemas(p.tables::text[]) s;
     PERFORM mgrepl.convert_stage(p.tables, p.keys, shards, colocate_with);
     PERFORM mgrepl.convert_warn(t), mgrepl.create_shards(t, shards) FROM unnest(p.tables) t;
-    PERFORM mgrepl.convert_copy_all(t) FROM unnest(p.tables) t WHERE pg_relation_size(t) > 0;
+    PERFORM mgrepl.convert_send_rows(t, k, array_agg(s.group_name ORDER BY s.shard),
+        array_agg(s.shard_name::text ORDER BY s.shard))
+    FROM unnest(p.tables, p.keys) u (t, k)
+    JOIN mgrepl.shards s ON s.table_name = mgrepl.convert_staged_name(t::text)::regclass
+    WHERE pg_relation_size(t) > 0 GROUP BY t, k;
     PERFORM mgrepl.convert_send_constraints(p.tables, valid) FROM unnest(ARRAY[true, false]) valid;
     PERFORM mgrepl.convert_replace(p.tables, actor);
     EXECUTE 'DROP SCHEMA ' || schemas;
@@ -533,7 +529,8 @@ BEGIN
     PERFORM mgrepl.check_recreation(t, NULL, NULL), mgrepl.convert_warn(t) FROM unnest(tables) t;
     schemas := string_agg(s, ',') FROM mgrepl.convert_schemas(tables::text[]) s;
     PERFORM mgrepl.convert_stage(tables, NULL, NULL, NULL);
-    PERFORM mgrepl.convert_copy_all(t) FROM unnest(tables) t;
+    PERFORM mgrepl.convert_query(t, format('INSERT INTO %s (%s) SELECT %2$s FROM %3$s',
+        mgrepl.convert_staged_name(t::text), mgrepl.stored_columns(t), t)) FROM unnest(tables) t;
     PERFORM mgrepl.convert_replace(tables, NULL);
     EXECUTE 'DROP SCHEMA ' || schemas;
     PERFORM mgrepl.in_groups('DROP TABLE ' || names);
@@ -544,6 +541,6 @@ REVOKE ALL ON FUNCTION mgrepl.query_as, mgrepl.refuse_conversion, mgrepl.check_p
     mgrepl.table_extras, mgrepl.check_recreation, mgrepl.convert_warn, mgrepl.convert_plan,
     mgrepl.convert_staged_name, mgrepl.convert_schemas, mgrepl.convert_stage,
     mgrepl.convert_colocation, mgrepl.create_shards, mgrepl.convert_send_constraints,
-    mgrepl.convert_replace_one, mgrepl.convert_replace, mgrepl.convert_copy_all,
+    mgrepl.convert_replace_one, mgrepl.convert_replace,
     mgrepl.convert_neighbors, mgrepl.convert_is_done, mgrepl.convert_remember, mgrepl.convert_successor,
     mgrepl.convert_query, mgrepl.convert_at_once, mgrepl.shard_table, mgrepl.unshard_table FROM PUBLIC;

@@ -4,23 +4,6 @@
 -- Rows are sent as literals of the row type.  format() uses the type's output function, whereas a
 -- cast to text could call a function of the table's owner.
 
-CREATE FUNCTION mgrepl.fill_reference(tbl regclass, group_name text) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
-SET DateStyle = ISO SET IntervalStyle = postgres SET extra_float_digits = 3 AS $$
-DECLARE
-    batch text;
-BEGIN
-    FOR batch IN SELECT r FROM mgrepl.convert_query(tbl, format(
-        'SELECT 0, format(''%%L'', array_agg(t.*)) FROM %s t '
-        'GROUP BY (t.ctid::text::point)[0]::bigint / 16', tbl))
-    LOOP
-        PERFORM mgrepl.group_query(group_name,
-            format('INSERT INTO %s (%s) SELECT %2$s FROM unnest(%3$s::%1$s[])',
-                tbl, mgrepl.stored_columns(tbl), batch), true);
-    END LOOP;
-END $$;
-COMMENT ON FUNCTION mgrepl.fill_reference IS 'internal: copies a reference table''s rows to a group';
-
 CREATE FUNCTION mgrepl.copy_to_groups() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 SET DateStyle = ISO SET IntervalStyle = postgres SET extra_float_digits = 3 AS $$
@@ -74,7 +57,7 @@ BEGIN
     PERFORM mgrepl.group_ddl_send_objects_of(tbl);
     PERFORM mgrepl.create_group_schema(tbl, name) FROM mgrepl.groups;
     PERFORM mgrepl.in_groups(head || tail) FROM mgrepl.table_parts(tbl) WHERE step = 1;
-    PERFORM mgrepl.fill_reference(tbl, name) FROM mgrepl.groups;
+    PERFORM mgrepl.convert_send_rows(tbl, NULL, ARRAY[name], ARRAY[tbl::text]) FROM mgrepl.groups;
     PERFORM mgrepl.in_groups(head || tail) FROM mgrepl.table_parts(tbl) WHERE step IN (2, 3);
     EXECUTE format('CREATE TRIGGER "00_mgrepl_reference" AFTER INSERT OR UPDATE OR DELETE ON %s '
         'FOR EACH ROW EXECUTE FUNCTION mgrepl.copy_to_groups(); '
@@ -82,5 +65,5 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION mgrepl.reference_table IS 'keeps a copy of a table in each node group';
 
-REVOKE ALL ON FUNCTION mgrepl.fill_reference, mgrepl.copy_to_groups, mgrepl.current_groups,
-    mgrepl.reference_table FROM PUBLIC;
+REVOKE ALL ON FUNCTION mgrepl.copy_to_groups, mgrepl.current_groups, mgrepl.reference_table
+    FROM PUBLIC;
