@@ -394,8 +394,12 @@ sub measure_move
 		FOREIGN KEY (customer, kind) REFERENCES account)") for 2 .. $tables;
 	for (my $round = 0; query($source, $size) < $bytes; $round++)
 	{
-		query($source, 'INSERT INTO entry' . (2 + $round % ($tables - 1)) . " SELECT customer, kind, 10 * $round + g,
-			repeat(md5(g::text), 2) FROM mgrepl_s0_public.account, generate_series(0, 9) g WHERE kind = 1");
+		my $table = 'mgrepl_s0_public.entry' . (2 + $round % ($tables - 1));
+
+		# Checking the foreign key would take longer than the move.
+		query($source, "SET session_replication_role = replica;
+			INSERT INTO $table SELECT customer, kind, 10 * $round + g, repeat(md5(g::text), 2)
+			FROM mgrepl_s0_public.account, generate_series(0, 9) g WHERE kind = 1");
 	}
 	query($_, 'VACUUM ANALYZE') for map { @$_ } @{ $layout->{groups} };
 	my $mb   = query($source, $size) / 1024 / 1024;
@@ -414,7 +418,8 @@ sub measure_move
 	die "transfers have failed during the move\n" if (load_end(@pgbench))[3];
 	my $longest = (read_turns({ log => $log, turns => [ [ $began, time ] ] }))[-1] / 1000;
 	print json(figure => 'groups_move', mb => sprintf('%.0f', $mb), rows => $rows, tables => $tables,
-		seconds => sprintf('%.1f', $took), cpu_s => sprintf('%.1f', $cpu), longest_s => sprintf('%.2f', $longest),
+		nodes => $nodes, seconds => sprintf('%.1f', $took), mb_per_s => sprintf('%.1f', $mb / $took),
+		cpu_s => sprintf('%.1f', $cpu), longest_s => sprintf('%.2f', $longest),
 		target => 'longest_s <= 2', met => $longest <= 2 ? 'yes' : 'no');
 	stop(reverse @$_) for @clusters;
 	return;
