@@ -58,7 +58,7 @@ PG_FUNCTION_INFO_V1(mgrepl_run_as_owner);
 	"   AND p.pronamespace = 'pg_catalog'::regnamespace" \
 	"   AND (t.typtype = 'd' OR t.typnamespace = 'pg_catalog'::regnamespace)" \
 	" FROM (SELECT indrelid, indkey::int2[] AS attnums, indnkeyatts AS n FROM pg_index" \
-	"  WHERE indrelid = '%u' AND indisunique AND indisvalid" \
+	"  WHERE indrelid = $1 AND indisunique AND indisvalid" \
 	"   AND indpred IS NULL AND indexprs IS NULL" \
 	"   AND NOT EXISTS (SELECT FROM pg_attribute" \
 	"    WHERE attrelid = indrelid AND attnum = ANY (indkey) AND NOT attnotnull)" \
@@ -70,10 +70,10 @@ PG_FUNCTION_INFO_V1(mgrepl_run_as_owner);
 	" ORDER BY a.attnum"
 
 #define HAS_ACTIVE_TRIGGERS_SQL \
-	"SELECT FROM pg_trigger WHERE tgrelid = '%u' AND tgenabled IN ('A', 'R')" \
+	"SELECT FROM pg_trigger WHERE tgrelid = $1 AND tgenabled IN ('A', 'R')" \
 	"  AND NOT (tgisinternal AND starts_with(tgname, '00_mgrepl_capture'))" \
 	"  AND tgfoid IS DISTINCT FROM to_regprocedure('mgrepl_admission.refuse()')" \
-	" UNION ALL SELECT FROM pg_rewrite WHERE ev_class = '%u' AND ev_enabled IN ('A', 'R')"
+	" UNION ALL SELECT FROM pg_rewrite WHERE ev_class = $1 AND ev_enabled IN ('A', 'R')"
 
 #define BUCKET_SQL	"mod(hashtext(key COLLATE \"C\") & 2147483647, $2::integer)"
 
@@ -312,14 +312,6 @@ select_row(Relation table, const char *sql, int n, const char *const *parameters
 	return row;
 }
 
-/* Leaves the connection to SPI open for the caller to read the rows. */
-static void
-query_catalogs(const char *sql)
-{
-	if (SPI_connect() != SPI_OK_CONNECT || SPI_execute(sql, true, 0) != SPI_OK_SELECT)
-		elog(ERROR, "could not read the definition of a table");
-}
-
 static void
 append_key_column(Key *key, Relation table, Form_pg_attribute column)
 {
@@ -347,12 +339,13 @@ append_key_column(Key *key, Relation table, Form_pg_attribute column)
 static Key
 find_key(Relation table)
 {
+	static SPIPlanPtr plan = NULL;
 	Key			key;
 
 	initStringInfo(&key.definitions);
 	initStringInfo(&key.fields);
 	initStringInfo(&key.condition);
-	query_catalogs(psprintf(KEY_COLUMNS_SQL, RelationGetRelid(table)));
+	mgrepl_query_catalogs(&plan, KEY_COLUMNS_SQL, RelationGetRelid(table));
 	key.is_searchable = SPI_processed > 0;
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
@@ -566,7 +559,7 @@ mgrepl_repair_read(PG_FUNCTION_ARGS)
 static void
 require_repairable(Relation table)
 {
-	Oid			relid = RelationGetRelid(table);
+	static SPIPlanPtr plan = NULL;
 
 	if (table->rd_rel->relkind == RELKIND_MATVIEW)
 		ereport(ERROR,
@@ -577,7 +570,7 @@ require_repairable(Relation table)
 		ereport(ERROR,
 				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
 				 errmsg("table %s is unlogged, so its rows are not replicated", name_of(table))));
-	query_catalogs(psprintf(HAS_ACTIVE_TRIGGERS_SQL, relid, relid));
+	mgrepl_query_catalogs(&plan, HAS_ACTIVE_TRIGGERS_SQL, RelationGetRelid(table));
 	if (SPI_processed > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

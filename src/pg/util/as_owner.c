@@ -34,7 +34,7 @@
 	"WITH own AS (SELECT p.pronamespace FROM pg_index i" \
 	"  JOIN pg_depend d ON d.classid = 'pg_class'::regclass AND d.objid = i.indexrelid" \
 	"  JOIN pg_proc p ON d.refclassid = 'pg_proc'::regclass AND d.refobjid = p.oid" \
-	"  WHERE i.indrelid = '%u')" \
+	"  WHERE i.indrelid = $1)" \
 	" SELECT oid, nspname FROM pg_namespace" \
 	" WHERE EXISTS (TABLE own) AND nspname <> 'pg_catalog' AND (nspname = 'public' OR oid IN (" \
 	"  TABLE own UNION ALL SELECT extnamespace FROM pg_extension WHERE extname <> 'mgrepl'))" \
@@ -61,12 +61,32 @@ lock_and_get_owner(Oid relation)
 	return owner;
 }
 
+void
+mgrepl_query_catalogs(SPIPlanPtr *kept, const char *sql, Oid relation)
+{
+	Oid			type = OIDOID;
+	Datum		value = ObjectIdGetDatum(relation);
+
+	if (SPI_connect() != SPI_OK_CONNECT)
+		elog(ERROR, "SPI_connect failed");
+	if (*kept == NULL)
+	{
+		SPIPlanPtr	plan = SPI_prepare_cursor(sql, 1, &type, CURSOR_OPT_GENERIC_PLAN);
+
+		if (plan == NULL || SPI_keepplan(plan) != 0)
+			elog(ERROR, "could not prepare a query of the catalogs");
+		*kept = plan;
+	}
+	if (SPI_execute_plan(*kept, &value, NULL, true, 0) != SPI_OK_SELECT)
+		elog(ERROR, "could not read the definition of a table");
+}
+
 static void
 append_index_schemas(StringInfo path, Oid relation, Oid owner)
 {
-	if (SPI_connect() != SPI_OK_CONNECT ||
-		SPI_execute(psprintf(PATH_SCHEMAS_SQL, relation), true, 0) != SPI_OK_SELECT)
-		elog(ERROR, "could not find the schemas of a table's functions");
+	static SPIPlanPtr plan = NULL;
+
+	mgrepl_query_catalogs(&plan, PATH_SCHEMAS_SQL, relation);
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
 		HeapTuple	row = SPI_tuptable->vals[i];

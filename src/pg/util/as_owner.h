@@ -13,6 +13,7 @@
 
 #include "postgres.h"
 
+#include "executor/spi.h"
 #include "tcop/dest.h"
 
 /*
@@ -51,5 +52,14 @@ extern void mgrepl_owner_execute(Oid relation, const char *sql, int n_parameters
  * owner's privileges can create objects.
  */
 extern char *mgrepl_owner_path(Oid relation);
+
+/*
+ * Runs a SELECT on the catalogs as the current user, with the relation's OID as $1.  search_path
+ * must be "pg_catalog, pg_temp".  The caller reads SPI_tuptable, and then calls SPI_finish().
+ *
+ * Planning such a query takes longer than reading a small table.  The first call therefore stores
+ * a generic plan in *kept, which must be a static variable that is initially NULL.
+ */
+extern void mgrepl_query_catalogs(SPIPlanPtr *kept, const char *sql, Oid relation);
 
 #endif							/* MGREPL_AS_OWNER_H */
