@@ -10,6 +10,9 @@
  * The servers do the work: a table is hashed in buckets, only rows of buckets that
  * differ travel (mgrepl.check_rows), and a server compares (mgrepl.check_difference).
  *
+ * That takes eight statements for a table.  Small tables are therefore hashed in batches first, and
+ * need no further statement if all nodes return the same hashes.
+ *
  * A repair writes on the nodes that are wrong, outside of the order of writesets.  That is
  * safe while nothing of the order changes the table there, between the moment at which the
  * nodes were compared and the COMMIT.  The cluster's lock holds writers off, but it is gone
@@ -36,6 +39,8 @@
 #define PASSES		10			/* of a table of which too many rows seem to differ */
 #define ROUNDS			5
 #define TRIES			100			/* while definitions change */
+#define BATCH_TABLES	50			/* a batch holds their locks until it ends */
+#define BATCH_TABLE_BYTES "262144"	/* a larger table is left out of a batch */
 #define WAIT_MS			"60000"
 #define LOCK_WAIT		"10s"
 #define BEGIN			"BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE"	/* each statement sees what it has waited for */
@@ -155,16 +160,15 @@ show_progress(void)
 	cli_progress_show(&progress, progress.done, progress.total);
 }
 
-/* `again`: NULL, or whether it is to be asked once more. */
-static bool
-ask_once(const char *sql, int n, const char *const *values, bool *again)
+/* Runs a statement on all nodes at once.  Each node's result, or error, becomes its `answer`. */
+static void
+run_on_all(const char *sql, int n, const char *const *values)
 {
 	PGconn	   *conns[NODES_MAX];
 	PGresult   *results[NODES_MAX];
 	cli_statement statement = {
 		.conns = conns,.n_conns = n_nodes,.sql = sql,.n_values = n,.values = values
 	};
-	bool		good = true;
 
 	/* Elsewhere than on a terminal, scripts read the output. */
 	if (progress.terminal)
@@ -176,6 +180,18 @@ ask_once(const char *sql, int n, const char *const *values, bool *again)
 	{
 		PQclear(nodes[i].answer);
 		nodes[i].answer = results[i];
+	}
+}
+
+/* `again`: NULL, or whether it is to be asked once more. */
+static bool
+ask_once(const char *sql, int n, const char *const *values, bool *again)
+{
+	bool		good = true;
+
+	run_on_all(sql, n, values);
+	for (int i = 0; i < n_nodes; i++)
+	{
 		if (PQresultStatus(nodes[i].answer) == PGRES_COMMAND_OK ||
 			(PQresultStatus(nodes[i].answer) == PGRES_TUPLES_OK && PQntuples(nodes[i].answer) == 1))
 			continue;
@@ -806,10 +822,98 @@ note(const char *name, int result, int code)
 	return code == CLI_FAILED || result == CLI_DONE ? code : result;
 }
 
+/*
+ * One row for each table of the schemas $1 and the names $2: its hashes, or null if it is missing,
+ * large or unreadable.  The statement holds locks on the earlier tables, so it must not wait for a
+ * lock long enough to make another transaction the victim of a deadlock.
+ */
+#define BATCH_HASHES \
+	"SELECT (SELECT CASE WHEN pg_catalog.has_schema_privilege(n.oid, 'USAGE')" \
+	"  AND pg_catalog.has_table_privilege(c.oid, 'SELECT')" \
+	"  AND pg_catalog.pg_table_size(c.oid) <= " BATCH_TABLE_BYTES \
+	"  THEN @check_rows(c.oid, 16) END" \
+	" FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace" \
+	" WHERE n.nspname = ($1::pg_catalog.name[])[i] AND c.relname = ($2::pg_catalog.name[])[i])" \
+	" FROM pg_catalog.generate_subscripts($1::pg_catalog.name[], 1) i" \
+	" WHERE (SELECT pg_catalog.set_config('lock_timeout', '10ms', true)) IS NOT NULL"
+
+/* Returns an array literal of a column's values in `n` rows, which the caller must free. */
+static PQExpBuffer
+column_array(const PGresult *rows, int column, int first, int n)
+{
+	PQExpBuffer array = createPQExpBuffer();
+
+	appendPQExpBufferChar(array, '{');
+	for (int i = first; i < first + n; i++)
+		appendPGArray(array, PQgetvalue(rows, i, column));
+	appendPQExpBufferChar(array, '}');
+	return array;
+}
+
+static bool
+has_same_hashes(const PGresult *a, const PGresult *b, int row)
+{
+	return !PQgetisnull(a, row, 0) && strcmp(PQgetvalue(a, row, 0), PQgetvalue(b, row, 0)) == 0;
+}
+
+/*
+ * Hashes the batch that begins at the row `first` of the list.  Sets is_same[i] if its table i is
+ * the same on all nodes.  Errors are not reported, because the other tables are checked singly.
+ */
+static void
+compare_batch(const PGresult *tables, int first, bool is_same[BATCH_TABLES])
+{
+	int			n = Min(BATCH_TABLES, PQntuples(tables) - first);
+	PQExpBuffer schemas;
+	PQExpBuffer names;
+
+	memset(is_same, 0, BATCH_TABLES * sizeof(bool));
+	if (n == 1 || !goes_on() || !settle())
+		return;
+	schemas = column_array(tables, 1, first, n);
+	names = column_array(tables, 2, first, n);
+	run_on_all(own(BATCH_HASHES), 2, (const char *const[]) {schemas->data, names->data});
+	destroyPQExpBuffer(schemas);
+	destroyPQExpBuffer(names);
+
+	for (int i = 0; i < n_nodes; i++)
+		if (PQresultStatus(nodes[i].answer) != PGRES_TUPLES_OK || PQntuples(nodes[i].answer) != n)
+			return;
+	for (int row = 0; row < n; row++)
+	{
+		is_same[row] = true;
+		for (int i = 0; i < n_nodes; i++)
+			is_same[row] &= has_same_hashes(nodes[0].answer, nodes[i].answer, row);
+	}
+}
+
+/* Checks the table in this row of the list by itself.  Returns `code`, or what is worse. */
+static int
+check_singly(const PGresult *tables, int row, bool repairs, int code)
+{
+	const char *table = PQgetvalue(tables, row, 0);
+	bool		readable = true;
+	int			n = !goes_on() ? -1 :
+		nodes_with(PQgetvalue(tables, row, 1), PQgetvalue(tables, row, 2), &readable);
+
+	unreadable = unreadable || !readable;
+	if (n == n_nodes && readable)
+		return note(table, repairs ? repair_table(table) : check_table(table, NULL), code);
+	if (n > 0 && n < n_nodes)
+	{
+		cli_error("%s exists on %d of %d nodes only", label(table), n, n_nodes);
+		cli_hint(WRONG_NODE);
+		return note(table, CLI_DIFFERENT, code);
+	}
+	return n != 0 ? note(table, CLI_FAILED, code) : code;
+}
+
 /* `tables` is the list that `name` stands for (NULL: all), or NULL: it has said why.  Returns `code`, or what is worse. */
 static int
 check(const char *name, PGresult *tables, bool repairs, int code)
 {
+	bool		is_same[BATCH_TABLES];
+
 	if (tables != NULL && PQntuples(tables) == 0 && name != NULL)
 	{
 		cli_error("table \"%s\" does not exist or has no partitions", label(name));
@@ -823,21 +927,17 @@ check(const char *name, PGresult *tables, bool repairs, int code)
 	for (int i = 0; i < PQntuples(tables); i++)
 	{
 		const char *table = PQgetvalue(tables, i, 0);
-		bool		readable = true;
-		int			n = goes_on() ? nodes_with(PQgetvalue(tables, i, 1), PQgetvalue(tables, i, 2), &readable) : -1;
 
+		if (i % BATCH_TABLES == 0)
+			compare_batch(tables, i, is_same);
 		begin_table(table);
-		unreadable = unreadable || !readable;
-		if (n == n_nodes && readable)
-			code = note(table, repairs ? repair_table(table) : check_table(table, NULL), code);
-		else if (n > 0 && n < n_nodes)
+		if (is_same[i % BATCH_TABLES])
 		{
-			cli_error("%s exists on %d of %d nodes only", label(table), n, n_nodes);
-			cli_hint(WRONG_NODE);
-			code = note(table, CLI_DIFFERENT, code);
+			cli_say("%s: the same", label(table));
+			code = note(table, CLI_DONE, code);
 		}
-		else if (n != 0)
-			code = note(table, CLI_FAILED, code);
+		else
+			code = check_singly(tables, i, repairs, code);
 		progress.done += strtoull(PQgetvalue(tables, i, 3), NULL, 10);
 	}
 	cli_erase_bar();

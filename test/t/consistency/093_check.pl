@@ -286,6 +286,39 @@ $r = ended($run);
 is($r->{exit}, 0, '... for it') or diag("$r->{out}$r->{err}");
 $holder->quit;
 
+# ---- more tables than one batch has ----
+$c->sql(1, q{
+	CREATE TABLE many (id int, v text) PARTITION BY LIST (id);
+	DO $$ BEGIN
+		FOR i IN 10..69 LOOP
+			EXECUTE format('CREATE TABLE many_%s PARTITION OF many FOR VALUES IN (%1$s)', i);
+		END LOOP;
+	END $$;
+	ALTER TABLE many_10 RENAME TO "NULL";
+	ALTER TABLE many_11 RENAME TO "a, ""b"" \ {c}";
+	INSERT INTO many SELECT g, 'small' FROM generate_series(10, 69) g;
+	INSERT INTO many SELECT 20, md5(g::text) FROM generate_series(1, 5000) g});
+$c->settle;
+is(check('many')->{result}, "60 compared, all the same\n", 'batches compare each table once');
+alone(2, q{UPDATE many SET v = 'other' WHERE id IN (10, 59, 69) OR v = md5('1')});
+alone(3, q{UPDATE many SET v = 'other' WHERE id IN (11, 60)});
+$r = check('many');
+is($r->{result} =~ s/public\.//gr,
+	qq{60 compared, 6 differ: "NULL", "a, ""b"" \\ {c}", many_20, many_59, many_60, many_69\n},
+	'... and miss no difference: at their ends, under odd names, or in a large table');
+is(check('--repair', 'many')->{exit}, 0, '... which is repaired');
+
+$holder = $c->session(3);
+$holder->run('SET mgrepl.mode = optimistic; BEGIN; LOCK TABLE many_30');
+$run = begun('many');
+my $waiter = q{FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%check_rows($1%'};
+$c->wait_sql(3, "SELECT count(*) $waiter", 1);
+is($c->sql(3, "SELECT count(*) FROM pg_locks
+	WHERE pid = (SELECT pid $waiter) AND granted AND relation::regclass::text LIKE 'many%'"),
+	0, 'a check that waits for a table holds no lock on the others of its batch');
+$holder->quit;
+is(ended($run)->{result}, "60 compared, all the same\n", '... and compares them all afterwards');
+
 # ---- who is not there is not compared ----
 $c->command(3, 'SELECT mgrepl.leave()');
 $c->wait_size(2, 1, 2);
