@@ -324,21 +324,26 @@ static const oid_kind oid_kinds[] = {
 	"a stored OID can name another table on another node, and an advisory lock on it excludes nobody there"},
 };
 
-/* Runs a query of one row in a database of that server.  Any failure gives no rows. */
-static PGresult *
-ask_database(PGconn *server, const char *database, const char *sql, const char *parameter)
+static PGconn *
+connect_to_database(PGconn *server, const char *database)
 {
-	PGconn	   *conn = cli_connect_alike_to(server, PQhost(server), PQport(server), database);
+	return cli_connect_alike_to(server, PQhost(server), PQport(server), database);
+}
+
+/* Runs a query of one row.  Any failure, also of the connection, gives no rows. */
+static PGresult *
+ask_database(PGconn *conn, const char *sql, const char *parameter)
+{
 	PGresult   *result;
 
 	/* The owner of a database chooses its search_path. */
 	PQclear(cli_exec(conn, "BEGIN; SET LOCAL search_path = pg_catalog"));
 	result = cli_exec_params(conn, sql, parameter != NULL, &parameter);
 	cli_rollback(conn);
-	PQfinish(conn);
 	return result;
 }
 
+/* Both connections are to the database in this row. */
 static void
 compare_oids_in(const oid_kind *kind, const PGresult *databases, int row, PGconn *conn, const char *node, PGconn *other)
 {
@@ -352,13 +357,13 @@ compare_oids_in(const oid_kind *kind, const PGresult *databases, int row, PGconn
 	char		remedy[CLI_TEXT_MAX];
 
 	snprintf(sql, sizeof(sql), "SELECT coalesce(json_agg(t), '[]') FROM (%s) t", kind->query);
-	own = ask_database(conn, database, sql, NULL);
+	own = ask_database(conn, sql, NULL);
 	snprintf(sql, sizeof(sql),
 			 "SELECT count(*), array_to_string((array_agg(format('%%I.%%I', nspname, name)"
 			 " ORDER BY nspname, name))[:5], ', ') || CASE WHEN count(*) > 5 THEN ', ...' ELSE '' END"
 			 " FROM (%s) t JOIN json_to_recordset($1) o (nspname text, name text, oids oid[])"
 			 " USING (nspname, name) WHERE t.oids <> o.oids", kind->query);
-	found = PQntuples(own) == 1 ? ask_database(other, database, sql, PQgetvalue(own, 0, 0)) : NULL;
+	found = PQntuples(own) == 1 ? ask_database(other, sql, PQgetvalue(own, 0, 0)) : NULL;
 	if (PQntuples(found) != 1)
 		cli_say("the %s OIDs of %s in database \"%s\" were not compared; check that this role can connect to it on all nodes",
 				kind->name, node, database);
@@ -386,8 +391,15 @@ compare_oids(PGconn *conn, const char *node, PGconn *other)
 	if (PQresultStatus(databases) != PGRES_TUPLES_OK)
 		cli_say("the type OIDs of %s were not compared; run mgreplctl doctor with a role that can connect to all nodes", node);
 	for (int i = 0; i < PQntuples(databases); i++)
+	{
+		PGconn	   *here = connect_to_database(conn, PQgetvalue(databases, i, 0));
+		PGconn	   *there = connect_to_database(other, PQgetvalue(databases, i, 0));
+
 		for (size_t k = 0; k < sizeof(oid_kinds) / sizeof(oid_kinds[0]); k++)
-			compare_oids_in(&oid_kinds[k], databases, i, conn, node, other);
+			compare_oids_in(&oid_kinds[k], databases, i, here, node, there);
+		PQfinish(here);
+		PQfinish(there);
+	}
 	PQclear(databases);
 }
 
