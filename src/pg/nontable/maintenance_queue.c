@@ -19,6 +19,7 @@
 
 #define CLEAN_UPS_MAX	64		/* entries beyond MG_TASKS_MAX, only for MG_TASK_CLEAN_UP */
 #define RECORDS_MAX		16384
+#define UPCOMING_MAX	256		/* tasks that a worker takes from one scan of the queue */
 #define SETTINGS_SLOTS	32		/* distinct texts among the queued tasks */
 
 #define SECOND_US		INT64CONST(1000000)
@@ -48,6 +49,13 @@ typedef struct Shared
 static HTAB *queue;				/* of MgTask [lock: status_lock] */
 static Shared *shared;
 static int	client_depth = 0;	/* this session's part of n_clients */
+
+/* The tasks that this worker's last scan has found, and that it has not taken yet */
+static struct
+{
+	int			n;
+	MgTaskKey	keys[UPCOMING_MAX];
+}			upcoming;
 
 Size
 mgrepl_tasks_shmem_size(void)
@@ -128,6 +136,9 @@ mgrepl_task_add(MgTaskKey key, MgTaskRequest request, const char *settings)
 	MgTask	   *entry = NULL;
 	int			position = 0;
 
+	/* Only the worker adds such a task, which must precede those that it has already found. */
+	if (key.kind == MG_TASK_CLEAN_UP)
+		upcoming.n = 0;
 	lock_queue(LW_EXCLUSIVE);
 	if (settings[0] == '\0' || (position = store_settings(settings)) != 0)
 		entry = enter(key);
@@ -167,43 +178,50 @@ is_due(const MgTask *task, MgTaskLane lane, uint64 committed, int64 now_us)
 		task->request.seqno <= committed && task->not_before_us <= now_us;
 }
 
-/* Databases follow "database" in cyclic order.  Within one, invalid indexes are dropped first. */
-static bool
-precedes(const MgTaskKey *a, const MgTaskKey *b, uint32 database)
+/*
+ * Tasks with a lower rank run first.  Databases follow "database" in cyclic order.  Within one,
+ * invalid indexes are dropped first.
+ */
+static uint64
+rank_of(const MgTaskKey *key, uint32 database)
 {
-	if (a->database != b->database)
-		return a->database - database < b->database - database;
-	return a->kind == MG_TASK_CLEAN_UP;
+	return 2 * (uint64) (key->database - database) + (key->kind != MG_TASK_CLEAN_UP);
 }
 
-/* Finds a due task of this database, or else of the next one that has any. */
-static bool
-find_due(MgTaskLane lane, uint32 database, MgTaskKey *key)
+/* Stores the keys of up to "max" due tasks that have the lowest rank, and returns their number. */
+static int
+find_due(MgTaskLane lane, uint32 database, MgTaskKey *keys, int max)
 {
 	uint64		committed = mgrepl_order_committed();
 	int64		now_us = mgrepl_now_us();
-	bool		found = false;
+	uint64		lowest = PG_UINT64_MAX;
+	int			n = 0;
 	const MgTask *entry;
 	HASH_SEQ_STATUS scan;
 
 	lock_queue(LW_SHARED);
 	hash_seq_init(&scan, queue);
 	while ((entry = hash_seq_search(&scan)) != NULL)
-		if (is_due(entry, lane, committed, now_us) &&
-			(!found || precedes(&entry->key, key, database)))
-		{
-			*key = entry->key;
-			found = true;
-		}
+	{
+		uint64		rank = rank_of(&entry->key, database);
+
+		if (rank > lowest || !is_due(entry, lane, committed, now_us))
+			continue;
+		if (rank < lowest)
+			n = 0;
+		lowest = rank;
+		if (n < max)
+			keys[n++] = entry->key;
+	}
 	unlock_queue();
-	return found;
+	return n;
 }
 
 bool
 mgrepl_tasks_next_database(MgTaskLane lane, uint32 *database)
 {
 	MgTaskKey	key = {0};
-	bool		found = find_due(lane, *database + 1, &key);
+	bool		found = find_due(lane, *database + 1, &key, 1) > 0;
 
 	if (found)
 		*database = key.database;
@@ -216,18 +234,17 @@ pause_us(int failures)
 	return SECOND_US << Min(failures, DOUBLINGS_MAX);
 }
 
-bool
-mgrepl_task_take(MgTaskLane lane, uint32 database, MgTask *task,
-				 char settings[MG_TASK_SETTINGS_BYTES])
+/* Returns false if the task was removed or has ceased to be due since the scan. */
+static bool
+take_if_due(MgTaskLane lane, MgTaskKey key, MgTask *task, char settings[MG_TASK_SETTINGS_BYTES])
 {
-	MgTaskKey	key = {0};
 	MgTask	   *entry;
+	bool		is_taken;
 
-	if (!find_due(lane, database, &key) || key.database != database)
-		return false;
 	lock_queue(LW_EXCLUSIVE);
 	entry = hash_search(queue, &key, HASH_FIND, NULL);
-	if (entry != NULL)
+	is_taken = entry != NULL && is_due(entry, lane, mgrepl_order_committed(), mgrepl_now_us());
+	if (is_taken)
 	{
 		*task = *entry;
 		strlcpy(settings, entry->settings != 0 ? shared->settings[entry->settings - 1] : "",
@@ -237,7 +254,24 @@ mgrepl_task_take(MgTaskLane lane, uint32 database, MgTask *task,
 		entry->not_before_us = mgrepl_now_us() + pause_us(entry->failures++);
 	}
 	unlock_queue();
-	return entry != NULL;
+	return is_taken;
+}
+
+bool
+mgrepl_task_take(MgTaskLane lane, uint32 database, MgTask *task,
+				 char settings[MG_TASK_SETTINGS_BYTES])
+{
+	for (;;)
+	{
+		if (upcoming.n == 0)
+			upcoming.n = find_due(lane, database, upcoming.keys, UPCOMING_MAX);
+		if (upcoming.n == 0 || upcoming.keys[0].database != database)
+			break;
+		if (take_if_due(lane, upcoming.keys[--upcoming.n], task, settings))
+			return true;
+	}
+	upcoming.n = 0;
+	return false;
 }
 
 /* ---- outcomes ---- */

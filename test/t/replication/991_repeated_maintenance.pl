@@ -236,4 +236,14 @@ unlink gate(2, 'index_fails');
 ok($c->wait_sql(1, 'SELECT count(*) FROM mgrepl.conditions', 0), 'a later attempt clears it');
 
 $_->quit for @jobs;
+
+# ---- more tasks than a worker takes from one scan of the queue ----
+my @many = map { "many_$_" } 1 .. 300;
+$c->sql(1, join ';', 'BEGIN', (map { "CREATE TABLE $_ (id int)" } @many), 'COMMIT');
+$c->sql(1, 'ANALYZE ' . join ', ', @many);
+$c->wait_maintained;
+is(everywhere(q{SELECT count(*) FROM pg_stat_user_tables WHERE relname ~ '^many_' AND analyze_count > 0}),
+	'300 300 300', 'the ANALYZE of each of many tables is repeated');
+$c->sql(1, 'DROP TABLE ' . join ', ', @many);
+
 done_testing();
