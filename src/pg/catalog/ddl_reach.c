@@ -48,6 +48,7 @@
 
 #include "pg/catalog/ddl_local.h"
 #include "pg/catalog/ddl_reach.h"
+#include "pg/patch/relation_locks.h"
 
 typedef enum Reach
 {
@@ -713,18 +714,17 @@ mgrepl_ddl_is_new(Oid relid)
 	return is_new;
 }
 
-/* Reads the locks of all processes. */
 static List *
 locked_relations(LOCKMODE at_least)
 {
-	LockData   *locks = GetLockStatusData();
+	LockData   *locks = mgrepl_own_locks();
 	List	   *relids = NIL;
 
 	for (int i = 0; i < locks->nelements; i++)
 	{
 		const LockInstanceData *lock = &locks->locks[i];
 
-		if (lock->pid == MyProcPid && lock->locktag.locktag_type == LOCKTAG_RELATION &&
+		if (lock->locktag.locktag_type == LOCKTAG_RELATION &&
 			lock->locktag.locktag_field1 == MyDatabaseId && lock->holdMask >= LOCKBIT_ON(at_least))
 			relids = lappend_oid(relids, lock->locktag.locktag_field2);
 	}

@@ -110,11 +110,9 @@ mgrepl_prepared_locks_match(List **surplus)
 			!mgrepl_try_lock_relation(lfirst_oid(cell), RowExclusiveLock))
 			return false;
 
-	all = GetLockStatusData();
+	all = mgrepl_own_locks();
 	for (LockInstanceData *lock = all->locks; lock < all->locks + all->nelements; lock++)
 	{
-		if (lock->pid != MyProcPid)
-			continue;
 		if (lock->locktag.locktag_type == LOCKTAG_OBJECT && !is_lock_of_ddl(lock))
 			return false;
 		if (lock->locktag.locktag_type != LOCKTAG_RELATION)

@@ -34,6 +34,7 @@
 #include "pg/catalog/ddl_reach.h"
 #include "pg/conflict/make_way.h"
 #include "pg/node/error.h"
+#include "pg/patch/relation_locks.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/xact_state.h"
@@ -109,7 +110,7 @@ typedef struct Held
 static Held *
 list_advisory_locks(void)
 {
-	LockData   *all = GetLockStatusData();
+	LockData   *all = mgrepl_own_locks();
 	Held	   *held = MemoryContextAllocHuge(TopMemoryContext, offsetof(Held, locks) + all->nelements * sizeof(held->locks[0]));
 
 	held->n = 0;
@@ -117,7 +118,7 @@ list_advisory_locks(void)
 	{
 		const LockInstanceData *lock = &all->locks[i];
 
-		if (lock->pid != MyProcPid || lock->locktag.locktag_lockmethodid != USER_LOCKMETHOD || lock->holdMask == 0)
+		if (lock->locktag.locktag_lockmethodid != USER_LOCKMETHOD)
 			continue;
 		held->locks[held->n].tag = lock->locktag;
 		held->locks[held->n++].modes = lock->holdMask;

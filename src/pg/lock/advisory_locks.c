@@ -24,6 +24,7 @@
 #include "pg/lock/held_locks.h"
 #include "pg/node/upgrade.h"
 #include "pg/patch/builtins.h"
+#include "pg/patch/relation_locks.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry.h"
 #include "pg/util/compat.h"
@@ -380,10 +381,9 @@ mgrepl_advisory_check_prepare(void)
 
 	if (!uses_session_locks)
 		return;
-	all = GetLockStatusData();
+	all = mgrepl_own_locks();
 	for (const LockInstanceData *lock = all->locks; lock < all->locks + all->nelements; lock++)
-		if (lock->pid == MyProcPid && lock->locktag.locktag_type == LOCKTAG_ADVISORY &&
-			is_held_at_both_levels(lock))
+		if (lock->locktag.locktag_type == LOCKTAG_ADVISORY && is_held_at_both_levels(lock))
 			ereport(ERROR,
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 					 errmsg("cannot PREPARE while holding both session-level and "

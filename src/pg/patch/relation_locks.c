@@ -204,13 +204,19 @@ prove_callbacks(void)
 	proof.is_done = true;
 }
 
+static bool
+has_proof(void)
+{
+	return proof.is_done && proof.locks == 1 && proof.releases == 1;
+}
+
 bool
 mgrepl_relation_locks_are_missed(void)
 {
 	if (unlikely(!proof.is_done) && on_lock != NULL && !suspended && IsTransactionState() &&
 		INTERRUPTS_CAN_BE_PROCESSED())
 		prove_callbacks();
-	return proof.is_done && (proof.locks != 1 || proof.releases != 1);
+	return proof.is_done && !has_proof();
 }
 
 bool
@@ -235,4 +241,60 @@ mgrepl_try_lock_relation(Oid relid, LOCKMODE mode)
 	}
 	PG_END_TRY();
 	return locked;
+}
+
+/* The private table has an entry for each mode.  Returns them all if "lock" has the weakest. */
+static LOCKMASK
+modes_if_weakest(const LOCALLOCK *lock)
+{
+	LOCALLOCKTAG key = lock->tag;
+	LOCKMASK	modes = 0;
+
+	for (key.mode = AccessShareLock; key.mode <= MaxLockMode; key.mode++)
+	{
+		const LOCALLOCK *other = hash_search(local_locks, &key, HASH_FIND, NULL);
+
+		if (other == NULL || other->nLocks == 0)
+			continue;
+		if (key.mode < lock->tag.mode)
+			return 0;
+		modes |= LOCKBIT_ON(key.mode);
+	}
+	return modes;
+}
+
+static LockData *
+read_private_table(void)
+{
+	LockData   *own = palloc0(sizeof(LockData));
+	HASH_SEQ_STATUS scan;
+	const LOCALLOCK *lock;
+
+	own->locks = palloc(hash_get_num_entries(local_locks) * sizeof(LockInstanceData));
+	hash_seq_init(&scan, local_locks);
+	while ((lock = hash_seq_search(&scan)) != NULL)
+	{
+		LockInstanceData held = {.locktag = lock->tag.lock};
+
+		held.holdMask = lock->nLocks > 0 ? modes_if_weakest(lock) : 0;
+		if (held.holdMask != 0)
+			own->locks[own->nelements++] = held;
+	}
+	return own;
+}
+
+LockData *
+mgrepl_own_locks(void)
+{
+	LockData   *all;
+	int			n = 0;
+
+	if (has_proof())
+		return read_private_table();
+	all = GetLockStatusData();
+	for (int i = 0; i < all->nelements; i++)
+		if (all->locks[i].pid == MyProcPid && all->locks[i].holdMask != 0)
+			all->locks[n++] = all->locks[i];
+	all->nelements = n;
+	return all;
 }

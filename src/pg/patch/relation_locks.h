@@ -13,7 +13,7 @@
 
 #include "postgres.h"
 
-#include "storage/lockdefs.h"
+#include "storage/lock.h"
 
 /*
  * Call this at most once in a process.  Both callbacks concern only user relations of the current
@@ -38,5 +38,14 @@ extern bool mgrepl_relation_locks_are_watched(void);
 
 /* ConditionalLockRelationOid() without before(), so that it never waits */
 extern bool mgrepl_try_lock_relation(Oid relid, LOCKMODE mode);
+
+/*
+ * Returns the locks of any type that this process holds, in palloc'd memory.  Only "locktag" and
+ * "holdMask" are valid, and the lock on the virtual transaction can be missing.
+ *
+ * Once the callbacks are known to run, this reads only the private table.  Otherwise it calls
+ * GetLockStatusData(), which stops all lock requests while it scans the whole shared table.
+ */
+extern LockData *mgrepl_own_locks(void);
 
 #endif							/* MGREPL_PATCH_RELATION_LOCKS_H */

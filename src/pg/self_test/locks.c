@@ -40,6 +40,17 @@ after_release(Oid relid)
 	seen.releases += relid == seen.table;
 }
 
+static LOCKMASK
+own_modes(Oid relid)
+{
+	const LockData *own = mgrepl_own_locks();
+
+	for (const LockInstanceData *lock = own->locks; lock < own->locks + own->nelements; lock++)
+		if (lock->locktag.locktag_type == LOCKTAG_RELATION && lock->locktag.locktag_field2 == relid)
+			return lock->holdMask;
+	return 0;
+}
+
 void
 mgrepl_probe_relation_locks(void)
 {
@@ -57,6 +68,8 @@ mgrepl_probe_relation_locks(void)
 	LockRelationOid(seen.table, ShareRowExclusiveLock);
 	UnlockRelationOid(seen.table, ShareRowExclusiveLock);
 	MG_PROBE_EXPECT(seen.releases == 1, "the release of a table lock was not noticed");
+	MG_PROBE_EXPECT((own_modes(seen.table) & ~LOCKBIT_ON(AccessExclusiveLock)) == expected,
+					"the private lock table does not show the locks that are held");
 }
 
 /* ---- a lock passes from one process to another ---- */

@@ -25,6 +25,7 @@
 #include "pg/node/ahead.h"
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
+#include "pg/patch/relation_locks.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry_reserve.h"
 #include "pg/util/clock.h"
@@ -69,11 +70,11 @@ static bool is_held = false;
 static List *
 list_locked(LOCKMASK modes)
 {
-	const LockData *all = GetLockStatusData();
+	const LockData *all = mgrepl_own_locks();
 	List	   *oids = NIL;
 
 	for (const LockInstanceData *lock = all->locks; lock < all->locks + all->nelements; lock++)
-		if (lock->pid == MyProcPid && lock->locktag.locktag_type == LOCKTAG_RELATION &&
+		if (lock->locktag.locktag_type == LOCKTAG_RELATION &&
 			lock->locktag.locktag_field2 >= FirstNormalObjectId && (lock->holdMask & modes) != 0)
 			oids = lappend_oid(oids, lock->locktag.locktag_field2);
 	return oids;
