@@ -817,13 +817,23 @@ mg_ack_wanted(mg_node *node, mg_seqno seqno)
 	mg_ack_all(node, origin == node->self ? node->reads.has_other_segments : i < 0);
 }
 
-/* More is committed here.  Only a client with durability "applied" waits for that. */
+/*
+ * More is committed here.  Only a client that waits for all members needs to know.  Its node is
+ * told at once if no further commit could share the acknowledgement.
+ */
 void
 mg_ack_committed(mg_node *node)
 {
 	bool		awaited = false;
 
 	for (int i = 0; i < node->n_peers; i++)
-		awaited = awaited || (node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].awaits_applied);
+	{
+		if (node->peers[i].kind != MG_PEER_MEMBER || !node->peers[i].awaits_applied)
+			continue;
+		if (node->committed >= node->ordered)
+			node->ack_urgent |= UINT32_C(1) << i;
+		else
+			awaited = true;
+	}
 	mg_ack_all(node, awaited);
 }

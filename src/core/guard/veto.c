@@ -243,7 +243,10 @@ mg_veto_note_passed(mg_node *node, const mg_entry *e, const mg_writeset *ws, boo
 		note_veto(node, e, ws, is_own);
 	for (mg_guard guard = MG_GUARD_PRIVILEGES; guard < MG_GUARD_COUNT && is_own; guard++)
 		if (mg_writeset_has_key(ws, mg_guard_enforce_key(guard)))
+		{
 			node->vetoes.status[guard].due = e->seqno;
+			node->ack_due = true;	/* the client waits until the others have committed it */
+		}
 }
 
 mg_veto_status
