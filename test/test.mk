@@ -163,6 +163,11 @@ bench-critical: export BENCH_DIR ?= $(if $(filter memory,$(BENCH_PART)),,/dev/sh
 bench-critical:
 	@BENCH_FILTER='^critical' bash test/bench/run
 
+.PHONY: bench-survey
+bench-survey: export BENCH_DIR ?= /dev/shm
+bench-survey:
+	@BENCH_FILTER='^survey' bash test/bench/run
+
 bench-group:
 	@bash test/bench/group
 

@@ -30,7 +30,7 @@
 # (profile.pl).  Large transactions: critical.pl.  Idle systems: idle.pl.  Transparent against
 # optimistic mode: modes.pl.  Several databases: databases.pl.  Galera, distance and more
 # nodes: compare.pl.  Many tables: tables.pl.  A cluster slot: slot.pl.  Node groups: groups.pl.
-# Sequences: sequences.pl.  The main benchmark, in three zones: zones.pl.
+# Sequences: sequences.pl.  All features and commands: survey.pl.  The main benchmark, in three zones: zones.pl.
 
 use strict;
 use warnings;
@@ -41,7 +41,7 @@ use POSIX qw(WNOHANG);
 use Time::HiRes qw(time);
 
 require "$FindBin::RealBin/$_.pl" for qw(common compare costs critical critical_kinds critical_path databases delay galera
-  groups idle modes profile sequences slot sysbench tables zone zone_systems zones);
+  groups idle modes profile sequences slot survey survey_commands survey_features sysbench tables zone zone_systems zones);
 
 my $work    = $ENV{BENCH_WORK} or die "called by test/bench/run\n";
 my $bin     = $ENV{MG_BIN};
@@ -595,6 +595,7 @@ measure_slot($work);
 measure_sequences($work);
 measure_groups($work);
 measure_critical();
+measure_survey();
 measure_compare();
 measure_nodes();
 die 'these cases have failed: ', join(', ', @failed_cases), "\n" if @failed_cases;

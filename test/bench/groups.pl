@@ -80,16 +80,13 @@ sub make_group
 	return $group;
 }
 
-# Without groups, the table stays in the cluster that has the clients.
-sub make_layout
+# Creates the database in all clusters, and makes the others node groups of the first.  Returns the
+# servers of each cluster with that database.
+sub add_groups
 {
-	my ($work, $cluster, @clusters) = @_;
-	my $database = 'groups' . @clusters;
-	my ($front, @groups) = map { groups_database($_, $database) } $cluster, @clusters;
+	my ($work, $database, @clusters) = @_;
+	my ($front, @groups) = map { groups_database($_, $database) } @clusters;
 
-	query($front->[0], "CREATE TABLE account (customer int, kind int, balance bigint, filler char(84),
-			PRIMARY KEY (customer, kind));
-		INSERT INTO account SELECT c, k, 0, '' FROM generate_series(1, $customers) c, generate_series(1, 2) k");
 	for my $i (0 .. $#groups)
 	{
 		my $hosts = join ',', ($work) x $nodes;
@@ -98,6 +95,18 @@ sub make_layout
 		query($groups[$i][0], "GRANT CREATE ON DATABASE $database TO shards; GRANT CREATE ON SCHEMA public TO shards");
 		query($front->[0], "SELECT mgrepl.add_group('g$i', 'host=$hosts port=$ports dbname=$database user=shards password=bench')");
 	}
+	return ($front, @groups);
+}
+
+# Without groups, the table stays in the cluster that has the clients.
+sub make_layout
+{
+	my ($work, $cluster, @clusters) = @_;
+	my ($front, @groups) = add_groups($work, 'groups' . @clusters, $cluster, @clusters);
+
+	query($front->[0], "CREATE TABLE account (customer int, kind int, balance bigint, filler char(84),
+			PRIMARY KEY (customer, kind));
+		INSERT INTO account SELECT c, k, 0, '' FROM generate_series(1, $customers) c, generate_series(1, 2) k");
 	query($front->[0], q{SELECT mgrepl.shard_table('account', 'customer')}) if @groups;
 	my @data = map { @$_ } @groups ? @groups : $front;
 	query($_, 'VACUUM ANALYZE account') for @data;
