@@ -22,6 +22,7 @@
 #include "pg/groups/remote.h"
 #include "pg/groups/settings.h"
 #include "pg/node/error.h"
+#include "pg/submit/wait.h"
 #include "pg/util/clock.h"
 #include "pg/util/waits.h"
 
@@ -325,7 +326,8 @@ mgrepl_remote_connect(MgRemote *remote, int patience_ms)
 		/* Sessions wait for a slot in budget.c, except in the second phase of a commit. */
 		if (remote->is_full && InterruptHoldoffCount == 0)
 			return false;
-		mgrepl_sleep(PAUSE_MS, MG_WAIT_ANSWER);
+		(void) mgrepl_wait(MG_REACHED_COUNT, 0, mgrepl_deadline(PAUSE_MS), MG_WAIT_ANSWER,
+						   InterruptHoldoffCount > 0 ? MG_WAIT_COMMITTED : 0);
 		read_health(remote, &health);
 		worst = RANK_REFUSING;
 	}

@@ -13,7 +13,6 @@
 #include "catalog/partition.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
-#include "storage/ipc.h"
 #include "storage/latch.h"
 #include "utils/acl.h"
 #include "utils/guc.h"
@@ -24,6 +23,7 @@
 
 #include "pg/groups/remote.h"
 #include "pg/node/final_error.h"
+#include "pg/submit/wait.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/waits.h"
@@ -83,7 +83,7 @@ make_wait_set(PGconn *conn)
 	PG_TRY();
 	{
 		AddWaitEventToSet(set, WL_LATCH_SET, PGINVALID_SOCKET, MyLatch, NULL);
-		AddWaitEventToSet(set, WL_EXIT_ON_PM_DEATH, PGINVALID_SOCKET, NULL, NULL);
+		AddWaitEventToSet(set, WL_POSTMASTER_DEATH, PGINVALID_SOCKET, NULL, NULL);
 		AddWaitEventToSet(set, WL_SOCKET_READABLE, PQsocket(conn), NULL, NULL);
 	}
 	PG_CATCH();
@@ -103,7 +103,7 @@ static int
 wait_once(MgRemote *remote, PGconn *conn, int events, long timeout_ms)
 {
 	bool		is_usual = conn == remote->conn &&
-		events == (WL_SOCKET_READABLE | WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH);
+		events == (WL_SOCKET_READABLE | WL_LATCH_SET | WL_TIMEOUT | WL_POSTMASTER_DEATH);
 	WaitEvent	event;
 
 	if (is_usual && remote->answers == NULL && n_wait_sets < WAIT_SETS_MAX)
@@ -154,9 +154,7 @@ wait_for_socket(MgRemote *remote, PGconn *conn, int events, long timeout_ms)
 static bool
 await_socket(MgRemote *remote, PGconn *conn, int events, int64 until_ms, int64 *deadline_ms)
 {
-	/* A second exit would skip the rest of the rollback that the first has begun. */
-	int			death = proc_exit_inprogress ? WL_POSTMASTER_DEATH : WL_EXIT_ON_PM_DEATH;
-
+	events |= WL_LATCH_SET | WL_TIMEOUT | WL_POSTMASTER_DEATH;
 	for (;;)
 	{
 		int64		left_ms;
@@ -166,11 +164,12 @@ await_socket(MgRemote *remote, PGconn *conn, int events, int64 until_ms, int64 *
 		if (QueryCancelPending || ProcDiePending)
 			*deadline_ms = Min(*deadline_ms, now_ms() + INTERRUPTED_MS);
 		left_ms = Min(until_ms, *deadline_ms) - now_ms();
-		ready = wait_for_socket(remote, conn, events | WL_LATCH_SET | WL_TIMEOUT | death,
-								Max(left_ms, 0));
-		if (ready & events)
+		ready = wait_for_socket(remote, conn, events, Max(left_ms, 0));
+		if ((ready & WL_SOCKET_MASK) != 0)
 			return true;
 		ResetLatch(MyLatch);
+		if ((ready & WL_POSTMASTER_DEATH) != 0)
+			mgrepl_wait_note_postmaster_death();
 		if (ready == 0 || (ready & WL_POSTMASTER_DEATH) != 0)
 			*deadline_ms = now_ms();
 		if (left_ms <= 0)

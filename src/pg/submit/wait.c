@@ -27,6 +27,14 @@ mgrepl_deadline_passed(int64 deadline_us)
 	return deadline_us != MG_NO_DEADLINE && mg_clock_monotonic_us() >= deadline_us;
 }
 
+void
+mgrepl_wait_note_postmaster_death(void)
+{
+	InterruptPending = true;
+	ProcDiePending = true;
+	whereToSendOutput = DestNone;
+}
+
 /* Returns false if the postmaster has died. */
 static bool
 sleep_once(int64 deadline_us, MgWait event, int flags)
@@ -41,9 +49,7 @@ sleep_once(int64 deadline_us, MgWait event, int flags)
 	ResetLatch(MyLatch);
 	if ((events & WL_POSTMASTER_DEATH) == 0)
 		return true;
-	InterruptPending = true;
-	ProcDiePending = true;
-	whereToSendOutput = DestNone;
+	mgrepl_wait_note_postmaster_death();
 	return false;
 }
 

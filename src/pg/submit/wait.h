@@ -37,6 +37,12 @@ extern bool mgrepl_deadline_passed(int64 deadline_us);
 /* Waits until "what" has reached "value" or the deadline has passed.  True in the first case. */
 extern bool mgrepl_wait(MgReached what, uint64 value, int64 deadline_us, MgWait event, int flags);
 
+/*
+ * Ends the session at the next interrupt that is not held.  An immediate exit would cause a PANIC
+ * after a local commit, and would skip the rest of a rollback.
+ */
+extern void mgrepl_wait_note_postmaster_death(void);
+
 /* One sleep, until the latch is set or the deadline passes.  It may end earlier. */
 static inline void
 mgrepl_wait_latch(int64 deadline_us, MgWait event, int flags)

@@ -119,5 +119,18 @@ is( $q->sql(1, qq{
 	SELECT setting FROM t, settings WHERE id = $in_a AND name = 'transaction_isolation'}),
 	'repeatable read', 'other servers of postgres_fdw are not affected');
 
-$_->quit for $one, $two, $member;
+$_->quit for $two, $member;
+
+# The postmaster dies while a session waits for a group after its local commit.
+$one->run("BEGIN; SELECT FROM t WHERE id = $in_a; INSERT INTO here VALUES (-1)");
+$ga->pause(1);
+$one->start('COMMIT');
+$q->wait_sql(1, 'SELECT count(*) FROM here WHERE id = -1', 1);
+my @pids = $q->processes(1);
+$q->node(1)->kill9;
+ok(!grep({ !MgCluster::has_ended($_) } @pids), 'all processes follow their postmaster');
+$one->{psql}{run}->kill_kill;
+$ga->resume(1);
+is(join('', grep { /PANIC/ } $q->unexpected_log), '', '... without a PANIC');
+
 done_testing();
