@@ -93,6 +93,9 @@ SQL
 
 is(run('SET plan_cache_mode = force_generic_plan; PREPARE p AS SELECT count(*) FROM event WHERE id > $1; EXECUTE p(1990)'),
 	10, 'a generic plan');
+
+# Unlike the worker, this session does not repeat a step that a busy machine has delayed.
+run(q{SET mgrepl.max_move_pause = '1h'});
 run(q{SELECT mgrepl.move_begin('event', 0, 'b')});
 for my $phase ('catch up', 'clean up', '')
 {

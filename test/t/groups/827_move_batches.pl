@@ -78,6 +78,14 @@ $q->sql(1, q{BEGIN; SELECT mgrepl.reference_table('country');
 is($q->sql(1, $content), $expected, 'a conversion keeps all values');
 is($target->sql(1, 'TABLE country'), '1|),\,(', '... also those of a reference table');
 
+# Each row has its own block, so the table is read in two ranges.
+$q->sql(1, q{CREATE TABLE sparse (id int PRIMARY KEY, note text) WITH (fillfactor = 10);
+	INSERT INTO sparse SELECT g, repeat('x', 500) FROM generate_series(1, 4000) g;
+	ALTER TABLE sparse RESET (fillfactor)});
+is($q->sql(1, q{SELECT pg_relation_size('sparse') > 32000000}), 't', 'a table of over 32 MB');
+$q->sql(1, q{BEGIN; SELECT mgrepl.shard_table('sparse', 'id', shards => 1); COMMIT});
+is($q->sql(1, 'SELECT count(*), sum(id) FROM sparse'), '4000|8002000', '... keeps each row once');
+
 # ---- the same in a move ----
 
 my $bytes = q{SELECT mgrepl.move_copy_bytes('a', 'b')};
@@ -106,8 +114,11 @@ sub step_until
 
 my $has_cursor = q{cursor_name ^@ 'mgrepl_batches_' FROM mgrepl_groups.move_progress};
 my $has_ended  = 'count(*) = 0 FROM mgrepl.moves';
-my $home       = 'SELECT DISTINCT group_name FROM mgrepl.shards WHERE shard = 0';
+my $home = q{SELECT group_name FROM mgrepl.shards WHERE shard = 0
+	AND table_name = 'account'::regclass};
 
+# Unlike the worker, this session does not repeat a step that a busy machine has delayed.
+run(q{SET mgrepl.max_move_pause = '1h'});
 run(q{SELECT mgrepl.move_begin('account', 0, 'b')});
 step_until($has_cursor);
 run(q{SELECT FROM mgrepl.group_query('a',
