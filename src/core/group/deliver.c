@@ -345,8 +345,10 @@ deliver_writeset(mg_node *node, mg_entry *e, mg_work *work)
 		mg_ack_all(node, true);	/* who has not heard all the others can deliver it now */
 	if (own && status == MG_OK && (ws->header.flags & MG_WS_STATEMENT) != 0)
 		node->ack_due = true;	/* the client waits until the others have committed DDL */
+
+	/* Events without keys are a message to the other members.  Its sender usually awaits them. */
 	if (own && status == MG_OK && ws->header.n_keys == 0 && ws->header.n_events > 0)
-		node->ack_due = true;	/* the sender of such a message usually waits for answers */
+		node->ack_due = true;
 	if (result.verdict == MG_VERDICT_PASS)
 	{
 		/*

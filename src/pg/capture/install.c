@@ -204,7 +204,7 @@ mgrepl_capture_keep_firing(Oid trigger)
 		form->tgenabled = TRIGGER_FIRES_ALWAYS;
 		mgrepl_catalog_update(triggers, &tuple->t_self, tuple);
 
-		/* ALTER TABLE increments the command counter after each subcommand. */
+		/* No CommandCounterIncrement() is needed: ALTER TABLE calls it after each subcommand. */
 		CacheInvalidateRelcacheByRelid(form->tgrelid);
 	}
 	table_close(triggers, RowExclusiveLock);

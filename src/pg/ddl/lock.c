@@ -99,8 +99,8 @@ set_sharer_tag(LOCKTAG *tag, mg_key key, PGPROC *sharer)
 }
 
 /*
- * These locks belong to the (sub)transaction at once.  If the statement's portal had that many,
- * PostgreSQL would search all locks of the transaction to pass them on.
+ * These locks belong to the (sub)transaction at once.  A portal remembers only a few locks.  With
+ * more, PostgreSQL searches all locks of the transaction after each statement.
  */
 static bool
 acquire_key(mg_key key, LOCKMODE mode, bool wait)

@@ -215,7 +215,10 @@ mgrepl_ddl_look_ahead(const DdlCall *call)
 		mgrepl_rethrow(error);
 }
 
-/* Since such a plan was made, the transaction has only set flags, on which no plan depends. */
+/*
+ * The transaction's own changes do not advance the counter of invalidations.  After planning the
+ * batch, it has only set flags of other tables, on which no plan depends.
+ */
 bool
 mgrepl_ddl_take_batch_plan(const DdlCall *call, DdlPlan *plan)
 {

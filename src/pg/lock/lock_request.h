@@ -35,9 +35,9 @@ typedef enum MgLockResult
 
 /*
  * Takes all of these locks, in order, or none.  The caller sets kind, mode, key, table and flags;
- * the tags are set here.  Only the first lock can be other than a row lock, unless it and the other
- * exceptions are strong table locks.  When they are granted, the commits of their earlier holders
- * are visible.
+ * the tags are set here.  Row locks come last.  Before them is at most one other lock, or any
+ * number of strong table locks.  When they are granted, the commits of their earlier holders are
+ * visible.
  */
 extern MgLockResult mgrepl_lock_request(mg_lock_op *locks, int n);
 

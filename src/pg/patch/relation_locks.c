@@ -243,7 +243,10 @@ mgrepl_try_lock_relation(Oid relid, LOCKMODE mode)
 	return locked;
 }
 
-/* The private table has an entry for each mode.  Returns them all if "lock" has the weakest. */
+/*
+ * The private table has an entry for each mode of an object.  Returns all held modes for the
+ * weakest entry, and 0 for the others, so that each object is listed once.
+ */
 static LOCKMASK
 modes_if_weakest(const LOCALLOCK *lock)
 {

@@ -9,6 +9,7 @@ use MgLocks qw(must outcome start_waiting);
 use Test::More;
 
 my $c = MgCluster->new(
+	fixed_leader => 1,
 	nodes => 2,
 	mode  => 'transparent',
 	calm  => 1,

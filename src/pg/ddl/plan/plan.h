@@ -3,7 +3,7 @@
  *
  * A plan looks at the parse tree and at the catalogs as they are now, and
  * changes nothing.  It keeps no locks; what it names may change until its keys
- * are reserved, so it is made again then.
+ * are reserved, so it is made again then, unless it is known to be current.
  */
 #ifndef MGREPL_DDL_PLAN_H
 #define MGREPL_DDL_PLAN_H
