@@ -129,6 +129,9 @@ sub misreport
 
 	$session->run('SET mgrepl.mode = optimistic; SET mgrepl.sync_wait = 0');
 	$session->run('BEGIN; TABLE read_only; ' . insert());
+
+	# The list of these locks, which the session keeps over its rollback, needs a block of its own.
+	$session->run('SELECT count(pg_advisory_xact_lock(g)) FROM generate_series(1, 500) g');
 	$c->pause_appliers(1);
 	$c->unconfirmed(2, 'TRUNCATE read_only');
 	$delivered = $c->status(2, 'delivered');
