@@ -124,8 +124,9 @@ check_an_obstacle(world *w, sim_host *writer)
 		set_writer(w, NULL);
 		expect_stay(w, "all hosts write");
 	}
-	else if (percent(w, 50))
+	else if (percent(w, 50) && leader_of(w)->node->sole_writer.member == 0)
 	{
+		/* A leader that had already found the writer could act before any host notices this. */
 		w->cut[other->index][writer->index] = true;
 		expect_stay(w, "the writer does not hear all members");
 		w->cut[other->index][writer->index] = false;

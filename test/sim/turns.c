@@ -503,14 +503,28 @@ fill_disks(world *w)
 		w->sum.stayed_full += is_data(h) && host_works(h) && blocks_writes(w, h);
 }
 
-/* The data hosts must then serve if they are a majority, however full they are. */
+/* Does no working host's log have the entries that this one lacks? */
+static bool
+needs_snapshot(const world *w, const sim_host *absent)
+{
+	for (const sim_host *h = w->hosts; h < w->hosts + w->n; h++)
+		if (is_data(h) && host_works(h) && h->log.first <= absent->log.last + 1)
+			return false;
+	return true;
+}
+
+/*
+ * The data hosts must then serve if they are a majority, however full they are.  One that needs a
+ * snapshot does not count, because no donor serves without a majority.
+ */
 static void
 lose_arbitrators(world *w)
 {
 	int64_t		margin = 0;
 
 	for (const sim_host *h = w->hosts; h < w->hosts + w->n; h++)
-		margin += is_data(h) ? votes_of(w, h) : -(int64_t) votes_of(w, h);
+		margin += is_data(h) && !(h->aside.is_aside && needs_snapshot(w, h)) ?
+			votes_of(w, h) : -(int64_t) votes_of(w, h);
 	if (margin <= 0)
 		return;
 	for (sim_host *h = w->hosts; h < w->hosts + w->n; h++)
