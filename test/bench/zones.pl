@@ -22,6 +22,7 @@ use Time::HiRes qw(sleep time);
 
 my $rounds  = $ENV{BENCH_ROUNDS} || 5;
 my $warm_s  = 1.5;    # in real time, for each system
+my $rest_s  = 2;      # after that; longer than a node refuses leases to a late holder
 my $busy_percent_max = 70;
 
 # With this much stretch for each system that runs, about half of two cores stays idle.
@@ -134,16 +135,20 @@ sub zones_measure
 	return;
 }
 
-# The clients never pause between the warm-up and the last round.  Their last transactions run
-# without stretch, because a slow one could otherwise take minutes.
+# The warm-up overloads the machine, and a node's reaction to that would outlast all rounds once time
+# is stretched.  So the systems warm up one by one, and rest.  The stretch then begins on an idle
+# machine, where the relays follow it in time.
+#
+# The last transactions run without stretch, because a slow one could otherwise take minutes.
 sub zones_run_together
 {
 	my ($round_s, $stretch, @runs) = @_;
 	my @zones = map { $_->{system}{zone} } @runs;
 
-	sysbench_set_paused(0, processes_of(@runs));
-	sleep $warm_s * @runs;
+	sysbench_run($warm_s, processes_of($_)) for @runs;
+	sleep $rest_s;
 	zones_stretch($stretch, @zones);
+	sysbench_set_paused(0, processes_of(@runs));
 	sleep $round_s;
 	zones_measure($rounds, $round_s, $stretch, @runs);
 	zones_stretch(1, @zones);
@@ -156,6 +161,7 @@ sub zones_run_alternately
 	my ($round_s, $stretch, @runs) = @_;
 
 	sysbench_run($warm_s, processes_of($_)) for @runs;
+	sleep $rest_s;
 	zones_stretch($stretch, map { $_->{system}{zone} // () } @runs);
 	for my $run (map { $_ % 2 ? @runs : reverse @runs } 1 .. $rounds)
 	{
