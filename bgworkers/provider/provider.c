@@ -264,6 +264,7 @@ open_host(void)
 	mgrepl_me.replica.journal_path = getenv("MGREPL_JOURNAL");
 	mgrepl_me.replica.on_effect = mgrepl_provider_on_effect;
 	mgrepl_me.replica.on_keys = mgrepl_provider_on_keys;
+	mgrepl_me.replica.read_clock = mg_clock_monotonic_us;
 }
 
 /*

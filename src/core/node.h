@@ -154,7 +154,8 @@ typedef enum mg_input_type
 	MG_IN_TICK,					/* nothing but the time */
 	MG_IN_ROUND_END,
 	MG_IN_RECEIVE,				/* bytes: a frame; text: the name that goes with the key of its sender, NULL: no
-								 * keys are in use; up: the key is an arbitrator's */
+								 * keys are in use; up: the key is an arbitrator's; offset: it was read so
+								 * many microseconds after now_us, if the owner knows that */
 	MG_IN_LINK,					/* peer, up: its connection was made or lost; text: the name of the key that answered, or NULL */
 	MG_IN_SUBMIT,				/* slot, flags (MG_ENTRY_*, MG_SUBMIT_ORDINARY), last_seen, bytes: a writeset; or, with offset and
 								 * total, a piece of one, in order: it is sent when the last is there.

@@ -417,6 +417,7 @@ mg_replica_take_frames(mg_replica *r)
 			mg_expand_frame(&r->compressor, &bytes, &len);
 		in.bytes = bytes;
 		in.len = len;
+		in.offset = r->read_clock != NULL ? (uint64_t) (r->read_clock() - r->now_us) : 0;
 		in.text = from != NULL ? from->name : NULL;
 		in.up = from != NULL && from->role == MG_ROLE_ARBITRATOR;
 		if (from == NULL || in.up || len < strlen(MG_KEYS_WORD) || memcmp(bytes, MG_KEYS_WORD, strlen(MG_KEYS_WORD)) != 0)

@@ -69,6 +69,7 @@ typedef struct mg_replica
 	mg_replica_effect_cb on_effect;
 	mg_replica_keys_cb on_keys;	/* NULL: such frames are dropped */
 	void		(*on_linked) (uint32_t peers);	/* optional; before the node uses a new link to a data node */
+	int64_t		(*read_clock) (void);	/* optional; the clock of "now_us", to time the echoes of marks */
 	void	   *arg;
 
 	/* to look at */

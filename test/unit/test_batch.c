@@ -53,9 +53,12 @@ flush_log(world *w, int i)
 	feed(w, i, &(mg_input) {.type = MG_IN_FLUSHED,.seqno = h->flushed,.generation = h->generation});
 }
 
-/* The node gets all frames that are in flight to it, in order, and does not end its round. */
+/*
+ * The node gets all frames that are in flight to it, in order, and does not end its round.  It
+ * reads them this long after its clock.
+ */
 static void
-receive_all(world *w, int to)
+receive_after(world *w, int to, uint64_t late_us)
 {
 	for (;;)
 	{
@@ -69,9 +72,17 @@ receive_all(world *w, int to)
 			return;
 		f = w->frames[first];
 		w->frames[first] = w->frames[--w->n_frames];
-		feed(w, to, &(mg_input) {.type = MG_IN_RECEIVE,.bytes = f.bytes,.len = f.len});
+		feed(w, to, &(mg_input) {
+			.type = MG_IN_RECEIVE,.bytes = f.bytes,.len = f.len,.offset = late_us
+		});
 		free(f.bytes);
 	}
+}
+
+static void
+receive_all(world *w, int to)
+{
+	receive_after(w, to, 0);
 }
 
 /* The leader orders one writeset, and gets two more before its log is flushed. */
@@ -230,10 +241,10 @@ followers_learn_of_ddl_at_once(void **state)
 }
 
 /* Returns the leader's link to its first peer. */
-static const mg_line *
+static mg_line *
 first_line(const world *w)
 {
-	const mg_node *leader = w->h[0].node;
+	mg_node    *leader = w->h[0].node;
 	int			i = 0;
 
 	while (leader->peers[i].kind != MG_PEER_MEMBER)
@@ -285,6 +296,26 @@ the_least_time_rises_once_a_second(void **state)
 	assert_in_range(first_line(w)->least_us, MG_LINE_SLOW_US + 1, MG_LINE_SLOW_US * 4 / 3);
 }
 
+/* The leader's round has read its clock 3 ms before it reads the echo. */
+static void
+an_echo_is_timed_when_it_is_read(void **state)
+{
+	world	   *w = *state;
+
+	for (int i = 0; i < 3; i++)
+		receive_all(w, i);
+	w->now += 1000;
+	first_line(w)->wants_mark = true;
+	end_round(w, 0);
+	for (int i = 1; i < 3; i++)
+	{
+		receive_all(w, i);
+		end_round(w, i);
+	}
+	receive_after(w, 0, 3000);
+	assert_int_equal(first_line(w)->rtt_us, 3001);
+}
+
 int
 main(void)
 {
@@ -303,6 +334,7 @@ main(void)
 		cmocka_unit_test_setup_teardown(only_a_busy_link_that_seems_slow_is_measured_often,
 										begin, end),
 		cmocka_unit_test_setup_teardown(the_least_time_rises_once_a_second, begin, end),
+		cmocka_unit_test_setup_teardown(an_echo_is_timed_when_it_is_read, begin, end),
 	};
 
 	test_seed("test_batch");

@@ -495,6 +495,7 @@ struct mg_node
 	char		reason[MG_REASON_BYTES_MAX];
 	int64_t		now_us;
 	int64_t		last_step_us;
+	int64_t		received_us;	/* when the last frame was read; can be later than "now_us" */
 	uint64_t	random;			/* for election delays; seeded by the incarnation */
 
 	mg_uuid		uuid;			/* of the data */

@@ -890,6 +890,7 @@ mg_on_receive(mg_node *node, const mg_input *in)
 	bool		is_mine;
 	int			i;
 
+	node->received_us = node->now_us + (int64_t) in->offset;
 	if ((status == MG_OK && mg_addressed_receive(node, in, r)) || node->over)
 		return;
 	if (status == MG_E_VERSION)

@@ -109,8 +109,12 @@ on_echo(const mg_node *node, mg_line *line, int64_t time_us, uint64_t bytes)
 		(time_us == line->passed_us && bytes == line->passed))
 		return;
 
-	/* The upper limit keeps a paused process from distorting the estimates. */
-	line->rtt_us = node->now_us - time_us + 1;
+	/*
+	 * A round can lose its processor between reading the clock and the frames.  By its time, the
+	 * echo would seem too fast, and one such sample lowers the estimates for many seconds.  The
+	 * upper limit keeps a paused process from distorting them in the other direction.
+	 */
+	line->rtt_us = node->received_us - time_us + 1;
 	if (line->rtt_us > 4 * node->config.suspect_us)
 		line->rtt_us = 4 * node->config.suspect_us;
 	adjust_estimates(line, time_us, time_us == line->idle_us && bytes == line->passed);
