@@ -139,11 +139,14 @@ start_and_prepare(init_plan *p)
 	code = start_first(p) ? prepare(p) : CLI_FAILED;
 	if (code != CLI_DONE)
 	{
+		bool		was_interrupted = cli_interrupted;
+
 		cli_interrupted = 0;
 		if (cli_server_is_running(server) && !cli_server_stop(server))
 			code = CLI_FAILED;
 		if (!restore_settings(server, previous))
 			code = CLI_FAILED;
+		cli_interrupted |= was_interrupted;
 	}
 	free(previous);
 	return code;
