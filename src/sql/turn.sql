@@ -9,9 +9,10 @@ COMMENT ON FUNCTION mgrepl.turn_rows() IS 'internal: the row of mgrepl.turn';
 
 CREATE VIEW mgrepl.turn AS SELECT * FROM mgrepl.turn_rows();
 COMMENT ON VIEW mgrepl.turn IS 'the node to which the leader has granted maintenance';
-COMMENT ON COLUMN mgrepl.turn.node IS 'name of that node; null if the turn is free';
+COMMENT ON COLUMN mgrepl.turn.node IS 'name of that node; null if the maintenance lock is free';
 COMMENT ON COLUMN mgrepl.turn.purpose IS 'work, drain, restart, rebuild, repair, leave, expel or space';
-COMMENT ON COLUMN mgrepl.turn.local_pid IS 'the session of this node that has or awaits the turn';
+COMMENT ON COLUMN mgrepl.turn.local_pid IS
+'the session of this node that holds or awaits the maintenance lock';
 GRANT SELECT ON mgrepl.turn TO PUBLIC;
 
 CREATE FUNCTION mgrepl.check_turn(purpose text)
@@ -19,7 +20,7 @@ RETURNS TABLE (obstacle text, error text, hint text)
 LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE
 AS 'MODULE_PATHNAME', 'mgrepl_check_turn';
 COMMENT ON FUNCTION mgrepl.check_turn(text) IS
-'internal: returns a row if the leader would refuse this node the turn';
+'internal: returns a row if the leader would refuse this node the maintenance lock';
 
 CREATE FUNCTION mgrepl.check_restart() RETURNS TABLE (obstacle text, error text, hint text)
 LANGUAGE sql VOLATILE PARALLEL UNSAFE
@@ -33,7 +34,7 @@ RETURNS TABLE (obstacle text, error text, hint text)
 LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE
 AS 'MODULE_PATHNAME', 'mgrepl_request_turn';
 COMMENT ON FUNCTION mgrepl.request_turn(text) IS
-'internal, for mgreplctl: requests the turn for this session; returns a row unless it is granted';
+'internal, for mgreplctl: requests the maintenance lock; returns a row unless it is granted';
 
 CREATE FUNCTION mgrepl.end_turn() RETURNS void
 LANGUAGE C VOLATILE PARALLEL UNSAFE
