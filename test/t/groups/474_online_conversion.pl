@@ -99,7 +99,8 @@ sub run_until
 	my ($phase) = @_;
 	my $next = q{SELECT mgrepl.convert_begin('mgrepl_move_1', 'owner', 'id', 2, NULL, true)};
 
-	run('SET mgrepl.forward_ddl = off');
+	# Unlike the worker, this session does not repeat a step that a busy machine has delayed.
+	run(q{SET mgrepl.forward_ddl = off; SET mgrepl.max_move_pause = '1h'});
 	$next = run($next) until $next =~ /convert_continue/x;
 	MgCluster::wait_for("phase $phase", sub {
 		my $reached = run(q{SELECT phase FROM mgrepl.moves WHERE phase <> 'copy' OR rows_copied > 0}) eq $phase;
