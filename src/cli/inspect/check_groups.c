@@ -38,12 +38,16 @@ static const char options_sql[] =
 " pg_options_to_table(s.srvoptions || m.umoptions) o"
 " WHERE s.srvname = $1 AND current_setting('is_superuser')::boolean";
 
-/* A move has a second copy of its shards. */
+/*
+ * A move has a second copy of its shards.  A table that is being sharded is left out: until the
+ * switch, the map has it in a staging schema, and the groups under its own name.
+ */
 static const char map_sql[] =
 "SELECT coalesce(jsonb_agg(jsonb_build_object('name', shard_name::text, 'parent', table_name::text,"
 " 'bound', format('FOR VALUES WITH (modulus %s, remainder %s)', shard_count, shard),"
 " 'is_here', group_name = $1)), '[]'), EXISTS (SELECT FROM mgrepl_groups.moves)"
-" FROM mgrepl.shards WHERE $2::oid IS NULL OR $2 IN (table_name, shard_name)";
+" FROM mgrepl.shards WHERE ($2::oid IS NULL OR $2 IN (table_name, shard_name))"
+" AND NOT (pg_identify_object('pg_class'::regclass, table_name, 0)).schema ~ '^\"?mgrepl_new_'";
 
 static const char misplaced_sql[] =
 "SELECT m.name, CASE WHEN NOT is_here THEN 'the map has it in another group'"

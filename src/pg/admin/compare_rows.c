@@ -167,8 +167,12 @@ require_select(Relation table)
 static Relation
 open_stored_table(Oid relid)
 {
-	Relation	table = relation_open(relid, AccessShareLock);
+	Relation	table = try_relation_open(relid, AccessShareLock);
 
+	if (table == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_TABLE),
+				 errmsg("relation with OID %u does not exist", relid)));
 	require_select(table);
 	if (table->rd_rel->relkind != RELKIND_RELATION && table->rd_rel->relkind != RELKIND_MATVIEW)
 		ereport(ERROR,

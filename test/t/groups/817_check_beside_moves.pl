@@ -20,8 +20,17 @@ my @statements = (q{SELECT mgrepl.shard_table('t', 'id', shards => 2)}, map {
 		'UPDATE t SET n = n + 1 WHERE id < 100')
 } qw(b a b a));
 my $output = '';
+my $reader = $q->session(1);
+$reader->run('BEGIN; SELECT count(*) FROM t');
 my $work = IPC::Run::start([ qw(psql -XAtq -v ON_ERROR_STOP=1), $conninfo, map { ('-c', $_) } @statements ],
 	'<', '/dev/null', '>&', \$output, IPC::Run::timeout(MgCluster::limit_s(120)));
+
+# The reader delays the switch, so the conversion outlasts this check.
+$q->wait_sql(1, 'SELECT rows_copied > 0 FROM mgrepl.moves');
+like(MgCluster::tool('', 'check', '-d', $conninfo)->{out}, qr/^shard map in group a.*: the same$/m,
+	'the map is right while a table is being sharded');
+$reader->run('COMMIT');
+$reader->quit;
 
 while ($work->pumpable)
 {
@@ -34,5 +43,7 @@ while ($work->pumpable)
 }
 ok($work->finish, 'the conversion and the moves succeed') or diag($output);
 is(MgCluster::tool('', 'check', '-d', $conninfo)->{exit}, 0, 'afterwards everything is compared');
+is($q->try(1, 'SELECT mgrepl.check_rows(4000000000::oid, 16)')->{sqlstate},
+	'42P01', 'a table that has been dropped causes no internal error');
 
 done_testing();
