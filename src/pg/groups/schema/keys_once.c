@@ -101,7 +101,7 @@ wrap_check(FmgrInfo *function, const ForeignKeyCacheInfo *key)
 static void
 wrap_checks_of(const ResultRelInfo *table)
 {
-	List	   *keys = copyObject(RelationGetFKeyList(table->ri_RelationDesc));
+	List	   *keys = copyObjectImpl(RelationGetFKeyList(table->ri_RelationDesc));
 	ListCell   *cell;
 
 	for (int i = 0; table->ri_TrigDesc != NULL && i < table->ri_TrigDesc->numtriggers; i++)
