@@ -224,6 +224,21 @@ query_attachments(void)
 }
 
 /*
+ * Returns the position that a row of query_attachments() requires of an attachment, or 0.  The
+ * attachment comes from the catalog cache, so it can be newer than the query's snapshot.  The
+ * position of an earlier one would refuse a group whose loss has just been accepted.
+ */
+static uint64
+required_seqno(const List *row, const MgAttachment *attachment)
+{
+	const char *key = psprintf("%s/" INT64_FORMAT, (char *) linitial(row), attachment->number);
+
+	if (lsecond(row) == NULL || strcmp(lthird(row), key) != 0)
+		return 0;
+	return strtou64(lsecond(row), NULL, 10);
+}
+
+/*
  * Publishes the groups' positions at the last checkpoint, and raises group_went_back.  The worker's
  * open connections are checked again.  The other jobs open new ones, which checks those.
  */
@@ -244,7 +259,7 @@ watch_groups(Round *round)
 										   MG_REMOTE_APART);
 
 		mgrepl_remote_configure(remote);
-		remote->attachment.seqno = lsecond(row) != NULL ? strtou64(lsecond(row), NULL, 10) : 0;
+		remote->attachment.seqno = required_seqno(row, &remote->attachment);
 		attachments = lappend(attachments, &remote->attachment);
 		remotes = lappend(remotes, remote);
 	}

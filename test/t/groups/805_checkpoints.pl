@@ -129,8 +129,22 @@ like($q->sql(1, q{SELECT detail FROM mgrepl.conditions WHERE condition = 'group_
 my $refusal = $q->try(1, q{SELECT mgrepl.attach_group('b')})->{err};
 my ($named) = $refusal =~ /older\ copy.*global\ checkpoint\ (\w+),.*half\ applied/x;
 ok($named && $named ge $kept, 'attach_group() describes the loss') or diag $refusal;
-like($q->try(1, q{SELECT mgrepl.attach_group('b', force => true)})->{err},
+
+# The worker begins to read the old attachment, finishes after the new one has been committed, and
+# is then held before it can read again.
+sub hold_worker
+{
+	must($holder, 'BEGIN; LOCK mgrepl_groups.checkpoints');
+	return $q->wait_sql(1, q{SELECT count(*) > 0 FROM pg_locks
+		WHERE NOT granted AND relation = 'mgrepl_groups.checkpoints'::regclass}, 't');
+}
+hold_worker();
+like($holder->run(q{SELECT mgrepl.attach_group('b', force => true)})->{err},
 	qr/WARNING.*older\ copy/sx, '... and accepts it with force');
+must($holder, 'END');
+hold_worker();
+ok($q->try(1, add($in_b))->{ok}, '... whereupon the old position no longer applies');
+must($holder, 'END');
 checkpoint_after(add($in_b));
 wait_condition('group_went_back', 0);
 
