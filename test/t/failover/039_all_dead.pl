@@ -61,6 +61,10 @@ my $uuid = $c->status(1, 'cluster_uuid');
 	}
 	$c->settle;
 	my $load = MgLoad->start($c, nodes => [ 2, 3 ], rate => 100);
+
+	# A commit needs only a majority, so node 1 has the earlier ones only after it has caught up.
+	my $shared_until = $load->wait_for_ack(2, 0);
+	$c->settle;
 	$c->pause(1, 'provider only');
 	my $paused_at = MgLoad::now();
 	$load->wait_for_ack($_, $paused_at) for 2, 3;
@@ -94,7 +98,7 @@ my $uuid = $c->status(1, 'cluster_uuid');
 	# What was acknowledged while it had everything is there; what is missing is what it was warned of.
 	my ($lost) = $load->compare(1);
 	cmp_ok(scalar @$lost, '>=', 100, "$name: what only the others had acknowledged is not there");
-	is(scalar(grep { $_->{done} < $paused_at } @$lost), 0, "$name: everything else is");
+	is(scalar(grep { $_->{done} <= $shared_until } @$lost), 0, "$name: everything else is");
 
 	# ---- one that holds more comes back ----
 	$name = 'one that holds more';
