@@ -15,6 +15,10 @@ use MgSeed;
 use Test::More;
 use Time::HiRes qw(time);
 
+# REINDEX CONCURRENTLY can lose a deadlock against DDL, as on one server.  The next one then skips
+# the index that it has left.
+MgLogs::expect(qr/invalid index "public\.\w+_cc(?:new|old)\d*" concurrently, skipping/);
+
 MgSeed::init();
 my $seconds = $ENV{MGREPL_LONG} ? 120 : 15;
 
