@@ -74,7 +74,10 @@ is($q->try(1, 'SET ROLE pg_monitor;' . call('a'))->{sqlstate}, '42501', '... and
 # ---- changes between the steps ----
 
 my $mover = $q->session(1);
-my $step  = 'SELECT mgrepl.move_step(id, false) FROM mgrepl_groups.moves';
+
+# Unlike the worker, this test does not repeat a step that a busy machine has delayed.
+my $step = q{SELECT mgrepl.move_step(id, false)
+	FROM mgrepl_groups.moves, set_config('mgrepl.max_move_pause', '1h', true)};
 
 sub run
 {
