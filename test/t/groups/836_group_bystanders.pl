@@ -40,6 +40,7 @@ my %at_query = (places => 'query');
 # is_own   a plain server has nothing like it, so it may delay nobody
 # is_ddl   it changes the groups' definitions
 # is_move  the case has a move or a conversion
+# rewrites an earlier snapshot sees the table empty on a plain server
 my %defaults = (shapes => 'sharded', places => 'group query');
 my %kinds    = (
 	'insert'     => { %both, sql => 'INSERT INTO @ SELECT generate_series(1001, 1050), 0, 1' },
@@ -58,7 +59,7 @@ my %kinds    = (
 	'index'              => { %ddl, sql => 'CREATE INDEX ON @ (gate(k))' },
 	'index-concurrently' => { %ddl, places => 'group', alone => 1, sql => 'CREATE INDEX CONCURRENTLY ON @ (gate(k))' },
 	'check'              => { %ddl, sql => 'ALTER TABLE @ ADD CHECK (gate(k) < 2)' },
-	'column-type'        => { %ddl, sql => 'ALTER TABLE @ ALTER v TYPE bigint USING gate(k)' },
+	'column-type'        => { %ddl, rewrites => 1, sql => 'ALTER TABLE @ ALTER v TYPE bigint USING gate(k)' },
 	'truncate'           => { %ddl, %at_query, sql => 'TRUNCATE @' },
 
 	'move'               => { places => 'group', alone => 1, is_own => 1, is_move => 1, sql => $move },
@@ -256,6 +257,26 @@ sub find_places
 	return;
 }
 
+# A snapshot that has waited for a rewrite may fail, instead of finding no rows.  Returns the other
+# sessions.
+sub except_outdated_snapshots
+{
+	my ($case, @waiting) = @_;
+	my @others;
+
+	for my $s (@waiting)
+	{
+		if ($case->{rewrites} && $s->{purpose} eq 'snapshot of the table' &&
+			($s->error // '') =~ /^40001.*replaced/sx)
+		{
+			expect_answers($q, $answer_s, $s->start('ROLLBACK'));
+			next;
+		}
+		push @others, $s;
+	}
+	return @others;
+}
+
 sub run_case
 {
 	my ($case) = @_;
@@ -299,7 +320,7 @@ sub run_case
 	wait_until($held, $at_gate, @long);
 	open_gates();
 	MgAsync::finish(MgCluster::limit_s(), values %sessions);
-	expect_answers($q, 0, @long, @waiting);
+	expect_answers($q, 0, @long, except_outdated_snapshots($case, @waiting));
 	return;
 }
 
