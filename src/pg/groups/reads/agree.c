@@ -425,6 +425,7 @@ mgrepl_agree_late(MgSnapshot *snapshot, MgSnapshotPart *part)
 					NameStr(round.link->remote->group)),
 			 errdetail("The statement has first used the group after its start, and the group "
 					   "may have committed later transactions."),
+			 IsolationUsesXactSnapshot() ? errhint("Retry the transaction.") :
 			 errhint("Retry the transaction, or use REPEATABLE READ."),
 			 mgrepl_errfinal()));
 }
