@@ -110,7 +110,7 @@ fi
 %{_prefix}/lib/systemd/system/%{sname}-arbitrator.service
 
 %changelog
-* Tue Jan 05 2027 The mgrepl developers <mgrepl@example.org> - 2.0-1
+* Sat Jan 09 2027 The mgrepl developers <mgrepl@example.org> - 2.0-1
 - New upstream version; see CHANGELOG.md.
 
 * Tue Jan 05 2027 The mgrepl developers <mgrepl@example.org> - 1.7-1
