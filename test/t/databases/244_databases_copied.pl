@@ -96,6 +96,16 @@ $c->sql(1, 'DROP DATABASE gone');
 
 # ---- a crash when the first database is loaded, and the second attempt ----
 in($new, 'template1', 'CREATE TABLE own ()');
+my @audited = ('main', 'postgres');
+in(1, $_, q{
+CREATE TABLE audit (tag text);
+CREATE FUNCTION audit() RETURNS event_trigger LANGUAGE plpgsql AS $$
+BEGIN
+	IF session_user <> 'copier' THEN	-- its temporary functions on the donor
+		INSERT INTO public.audit VALUES (tg_tag);
+	END IF;
+END$$;
+CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION audit()}) for @audited;
 my $script = PostgreSQL::Test::Utils::tempdir . '/load.sql';
 append_to_file($script, "INSERT INTO log DEFAULT VALUES;\nUPDATE hot SET n = n + 1;\n");
 my $load = IPC::Run::start(
@@ -132,6 +142,7 @@ during_transfer('the joiner',
 	sub { $main->sql($new, 'SELECT node_state FROM mgrepl.stat_node') eq 'SYNCED' });
 $load->signal('ALRM');
 ok($load->finish, 'clients of the donor see no error') or diag($report);
+is(in($new, $_, 'TABLE audit'), '', "the load fires no event trigger in $_") for @audited;
 
 in($new, $odd, q{INSERT INTO t (v) VALUES ('new'); CREATE TABLE grown AS TABLE t});
 in(1, $odd, q{INSERT INTO t (v) VALUES ('old')});
