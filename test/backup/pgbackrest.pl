@@ -236,7 +236,7 @@ is(sql('a', $rows), '{10}', '... and the other member serves as before');
 rename "$dir/lost", $file or BAIL_OUT("$file: $!");
 
 restore_files(qw(--type=name --target=fourth));
-($token) = must(@in_place) =~ / join '?([^\s']+)'? --replace$/m;
+($token) = must(@in_place) =~ /(mgrepl\d:\S+)/;
 is(sql('b', $rows), '{8,9}', "restore --in-place recovers to pgBackRest's target");
 must(qw(mgreplctl join), $token, '--replace', "--pgdata=$dir/a");
 is(sql('a', $rows), '{8,9}', '... and the other member follows');

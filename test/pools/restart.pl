@@ -22,6 +22,9 @@ my ($section) = slurp_file("$docs/admin/cluster.md") =~ /^\#\#\# Pool settings$(
 my ($drain_timeout) = $section =~ /(--drain-timeout=\d+)/;
 my %lifetime = $section =~ /^\| ([\w-]+).*? \| `\D*(\d+)/mg;
 
+# MgCluster sets PGSSLMODE=prefer, which makes node-postgres require a trusted certificate.
+my @node = qw(env -u PGSSLMODE node);
+
 my @python = ('/usr/bin/python3', "$FindBin::Bin/client.py");
 my %command = (
 	'HikariCP' => [ 'java', '-cp', join(':', map { "/usr/share/java/$_.jar" } qw(HikariCP slf4j-api slf4j-nop postgresql)),
@@ -30,7 +33,7 @@ my %command = (
 	'SQLAlchemy'    => [ @python, 'sqlalchemy' ],
 	'Django'        => [ @python, 'django' ],
 	'Go'            => [ place('client') ],
-	'node-postgres' => [ 'node', "$FindBin::Bin/client.js" ]);
+	'node-postgres' => [ @node, "$FindBin::Bin/client.js" ]);
 is_deeply([ sort keys %lifetime ], [ sort keys %command ], 'each pool of the manual has a client');
 
 chdir place('') or BAIL_OUT("chdir: $!");
